@@ -56,7 +56,7 @@ OTHERS = {
     "node/commands/": ("connection",),
     "node/frontend/": ("streamed_output",),
     "node/multiraft/": ("partitions",),
-    "node/replicated/": ("remote_session",),
+    "node/replicated/": ("message_inbox", "message_sequencer", "remote_session"),
     "node/routing/": ("fan_out", "reply_order", "router"),
     "node/runtime/": ("fsync", "fsync_process", "no_peers"),
     "replica/": ("admission", "cluster_time", "log_writer", "principal", "replica", "runtime"),

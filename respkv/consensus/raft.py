@@ -964,6 +964,7 @@ class Raft:
         self, peer: int, progress: Progress, read_index: int = 0, context: int = 0
     ) -> None:
         progress.commit_sent = min(progress.match, self.commit_index)
+        progress.awaits = max(progress.awaits, read_index)  # the follower may not have it yet
         self._ready.messages.append(
             Message(
                 COMMITTED,

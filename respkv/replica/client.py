@@ -60,6 +60,11 @@ class Client:
         self.principal: Principal = NODE  # the principal of all its unanswered commands
         self.written_index: int = 0  # the last applied entry with a write of this client
 
+    @property
+    def is_tracking(self) -> bool:
+        """Whether the client has turned CLIENT TRACKING on."""
+        return False
+
     def hold(self, submit: Callable[[], None]) -> None:
         """Defer a submission until the client has no `barriers`."""
         self.held.append((self.db, submit))

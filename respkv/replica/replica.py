@@ -8,6 +8,7 @@ Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush`
 """
 
 from collections import deque
+from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.table import Command
@@ -25,6 +26,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry
+from respkv.replica.apply.speculative_run import Outcome
 from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
 from respkv.replica.client import Client
@@ -72,6 +74,7 @@ class Replica(WritePath):
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.wants_pause = False  # see `is_paused`
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
+        self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
         self.poison = PoisonEntries(partition, raft)
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
@@ -100,7 +103,11 @@ class Replica(WritePath):
         if self.is_script_running():
             for message in self.raft.heartbeats():
                 self.peers.send(message)
-            self._executor.check_busy(self, self.busy_after_ms)
+            if self._executor.becomes_busy(self, self.busy_after_ms):
+                if self._forwarder is not None:
+                    self._forwarder.refuse_queued(self)
+                    self._answer_refused()
+                self._executor.refuse_waiting(self)
             return
         has_work = self.raft.tick()
         # Commands may be waiting for a timeout, such as that of a failed leadership transfer.
@@ -112,6 +119,7 @@ class Replica(WritePath):
         self._blocked.tick(self)
         if self._forwarder is not None:
             self._forwarder.tick(self)
+            self._answer_refused()
         if self.leading_term == 0 and self.read_queue.is_late():
             self._move_reads_to_batch()
 
@@ -358,6 +366,8 @@ class Replica(WritePath):
         """Handle the leader's notice about a batch that this node has forwarded."""
         if self._forwarder is not None:
             self._forwarder.handle_answer(self, answer)
+            if answer.error:
+                self._answer_refused()
 
     # --- speculative execution ---------------------------------------------------------------
 
@@ -434,6 +444,14 @@ class Replica(WritePath):
             marks[APPLYING] = entry.index
             applied_commands += self._apply(entry)
             marks[APPLIED] = entry.index
+            while self._when_applied and self._when_applied[0][0] <= entry.index:
+                self._when_applied.pop(0)[1]()
+
+    def call_when_applied(self, index: int, call: Callable[[], None]) -> None:
+        """Invoke `call` between the committed entry `index` and the next; indexes must ascend."""
+        self._when_applied.append((index, call))
+        if index > self.raft.commit_index:
+            self.request_replication_progress()  # otherwise the next heartbeat brings the commit
 
     def _load_committed(self) -> int:
         """Fetch the next entries to apply; return the cost of doing so, counted in commands."""
@@ -456,10 +474,12 @@ class Replica(WritePath):
             self._requeue_lost(entry.term)
         batch = self._pop_own_batch(entry)
         run, self.speculative_run = self.speculative_run, None
+        outcomes: list[Outcome] | None = None
         if run is not None:
             if (run.term, run.index) != (entry.term, entry.index):
                 raise InvariantViolation(f"{entry} is committed, {run.term}.{run.index} has run")
             self._executor.deliver(self, run)
+            outcomes = run.outcomes
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch is None or batch.origin is not None:
@@ -467,15 +487,16 @@ class Replica(WritePath):
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch.results is not None and batch.is_speculative:
+            self.notify_changes(None)  # stale reads are tracked before the entry's changes count
             apply_entry(self.keyspace, entry, self.script_marks)
-            self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
+            outcomes = self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
         else:
             self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
             self._executor.run_items(self, batch.items)
         if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
         # A client gets the notifications of its own changes after the reply.
-        for outcome in () if run is None else run.outcomes:
+        for outcome in outcomes or ():
             if outcome.changed:
                 self.runtime.notifier.keys_changed(outcome.item[0], outcome.changed)
         self.notify_changes(None)
@@ -569,6 +590,14 @@ class Replica(WritePath):
                 self.reply_all(client, [reply])
             if kind == AWAITED_READ:
                 self.release_barrier(client)
+
+    def _answer_refused(self) -> None:
+        """Answer refused commands at once, although earlier batches of others are not done."""
+        taken = self.proposals.take_refused()
+        if taken:
+            for batch in taken:
+                self._refuse_batch(batch)
+            self.proposals.release(taken)
 
     def resolve_unproposed(self) -> None:
         """Answer the batches at the head of the queue that will never get an entry."""

@@ -12,12 +12,12 @@ class AsUser:
 
     def __init__(self, name: bytes, handler: Handler) -> None:
         self.name = name
-        self._handler = handler
+        self.handler = handler
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.user = self.name
         try:
-            return self._handler(keyspace, argv)
+            return self.handler(keyspace, argv)
         finally:
             keyspace.user = b""
 

@@ -13,6 +13,22 @@ from respkv.wire.reply import Reply
 _FLUSH: Final = [b"SCRIPT", b"FLUSH"]
 
 
+class CachingScript:
+    """Wraps the handler of a queued EVAL, so that it caches the source when it runs."""
+
+    def __init__(self, cache: ScriptCache, handler: Handler) -> None:
+        self.handler = handler
+        self._cache = cache
+
+    def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
+        self.cache_source(argv)
+        return self.handler(keyspace, argv)
+
+    def cache_source(self, argv: Argv) -> None:
+        """Add the script of an EVAL to the cache."""
+        self._cache.load_if_valid(argv[1])
+
+
 class QueuedScripts:
     """Tracks how a transaction's commands will change the script cache, in queue order."""
 
@@ -46,15 +62,6 @@ class QueuedScripts:
         if source is None and not self._flushed:
             source = self._cache.source_of(argv[1])
         return (command, argv) if source is None else self._cache.as_eval(command, argv, source)
-
-    def caching(self, source: bytes, handler: Handler) -> Handler:
-        """Wrap an EVAL handler so that it caches `source` when it runs."""
-
-        def run(keyspace: Keyspace, argv: Argv) -> Reply:
-            self._cache.load_if_valid(source)
-            return handler(keyspace, argv)
-
-        return run
 
     def _load(self, source: bytes) -> None:
         with suppress(CommandError):  # the client gets the error when the command runs

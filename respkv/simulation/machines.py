@@ -86,9 +86,12 @@ class Machines(Generic[Kind]):
         """Deliver a pub/sub message to a member: in order, and at most once."""
         target = self.nodes[self.machine_of[number]]
         if target.booted and (node.id, target.id) not in self.network.cut:
-            target.later(
-                MILLISECOND, partial(target.member.network.on_publication, channel, message)
-            )
+            deliver = partial(target.member.network.on_publication, channel, message)
+            target.later(self.latency(node.id, target.id), deliver)
+
+    def latency(self, sender: int, recipient: int) -> int:
+        """Return how long a pub/sub message takes from one machine to another."""
+        return MILLISECOND
 
     def node_died(self, node: Kind, power_loss: bool) -> None:
         """Let the other nodes detect the crash after a realistic delay."""

@@ -104,10 +104,11 @@ class SimulatedPeers:
             if number in self.links:  # otherwise the peer is no longer a member
                 self._wires.carry(number, messages)
 
-    def publish(self, channel: bytes, message: bytes) -> None:
-        """Send a pub/sub message to all peers."""
+    def publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+        """Send a pub/sub message to one peer or, by default, to all."""
         for number in self.links:
-            self._wires.publish(number, channel, message)
+            if recipient in (0, number):
+                self._wires.publish(number, channel, message)
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
         """Return an empty list: there are no sockets."""

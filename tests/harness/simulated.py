@@ -82,7 +82,8 @@ class _Machine(Machine):
         network = self._network
         frame = Frame(self.id, network.machine_of[number], messages)
         if (frame.sender, frame.recipient) not in network.network.cut:
-            self.world.after(MILLISECOND, lambda: network._deliver(frame))
+            delay = network.latency(frame.sender, frame.recipient)
+            self.world.after(delay, lambda: network._deliver(frame))
 
     def is_time_up(self, began_ms: int) -> bool:
         """Count clock checks, since virtual time does not pass while a script runs."""
@@ -103,7 +104,11 @@ class _Network(Machines[_Machine]):
         self.nodes = {number: _Machine(self, number, options) for number in self.machine_of}
         self.current: _Machine | None = None  # the machine whose code is running
         self.failure: Exception | None = None  # the first exception in any node
+        self.delays: dict[tuple[int, int], int] = {}  # of the links that are slower than usual
         self._sockets: list[VirtualSocket] = []
+
+    def latency(self, sender: int, recipient: int) -> int:
+        return self.delays.get((sender, recipient), MILLISECOND)
 
     def connect(self, port: int, seconds: float | None) -> VirtualSocket:
         machine = self.nodes[port - PORT_BASE]
@@ -277,6 +282,11 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         links = network.isolate(node.machine.id)
         if not inbound:
             network.heal({link for link in links if link[1] == node.machine.id})
+
+    def delay(self, sender: SimulatedNode, recipient: SimulatedNode, seconds: float) -> None:
+        """Make the link from one node to another take this long."""
+        link = sender.machine.id, recipient.machine.id
+        self._network.delays[link] = round(seconds * 1000) * MILLISECOND
 
     def heal(self, settle: bool = True) -> None:
         """End all cuts, and by default wait until the cluster has settled."""

@@ -141,7 +141,7 @@ def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
     term, last = node.replica.raft.term, node.replica.raft.last_index
     script = [b"EVAL", SET, b"1", b"key"]
     items = encode_items(
-        [(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)]
+        [(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)], True
     )
     node.replica.handle_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()

@@ -265,12 +265,13 @@ class PeerNetwork:
         link.send(partition, message)
         self._unflushed.add(link)
 
-    def publish(self, channel: bytes, message: bytes) -> None:
-        """Queue a message for the subscribers at all peers, until `flush`."""
+    def publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+        """Queue a pub/sub message for one peer or, by default, for all, until `flush`."""
         encoded = encode_publication(channel, message)
-        for link in self.links.values():
-            link.publish(encoded)
-        self._unflushed.update(self.links.values())
+        for number, link in self.links.items():
+            if recipient in (0, number):
+                link.publish(encoded)
+                self._unflushed.add(link)
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
         """Return (peer, is outbound, open since, queued bytes) for each open connection."""

@@ -77,11 +77,18 @@ class Session(Client):
         self.acl_state = UNKNOWN
         # Its ACL change is pending, and is answered even if that deletes its user
         self.changes_users = False
+        # Replicated mode: its last message that the leader has yet to order; see `release_output`.
+        self.awaited_message = 0
 
     @property
     def endpoint(self) -> ClientEndpoint:
         """The endpoint that the client connected to, which selects the advertised addresses."""
         raise NotImplementedError
+
+    @property
+    def is_tracking(self) -> bool:
+        """Whether the client has turned CLIENT TRACKING on."""
+        return self.tracking is not None
 
     def as_user(self, command: Command) -> Command:
         """Return the command, wrapped so that a script runs with the client's permissions."""
@@ -147,6 +154,10 @@ class Session(Client):
 
     def push(self, message: bytes) -> None:
         """Send an out-of-band message, such as a pub/sub message or an invalidation."""
+        raise NotImplementedError
+
+    def release_output(self, message: int) -> None:
+        """Send the output that was withheld until the leader had ordered this message."""
         raise NotImplementedError
 
     def append_encoded(self, replies: list[Encoded]) -> None:

@@ -12,14 +12,15 @@ from typing import Final, Protocol
 
 from respkv.commands.table import READONLY, SCRIPT, Command, keys_of
 from respkv.config import Config
-from respkv.keyspace.keyspace import Change, Keyspace
+from respkv.keyspace.keyspace import Change
 from respkv.node.clients.session import ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
 from respkv.node.pubsub.broker import CHANNEL
 from respkv.node.pubsub.keyspace_notifications import Notifications
+from respkv.replica.apply.client_handlers import Track, TrackedRead
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
-from respkv.wire.reply import Push, Reply, encode
+from respkv.wire.reply import Push, encode
 from respkv.wire.run import Argv
 
 INVALIDATE: Final = b"invalidate"
@@ -64,10 +65,7 @@ class TrackingTable:
         for replica in self._replicas():
             keyspace = replica.keyspace
             keyspace.events, keyspace.on_event = events, self._notifications.notify
-            if not (self.tracking_clients or events):
-                keyspace.changed = None
-            elif keyspace.changed is None:
-                keyspace.changed = []
+            replica.watch_changes(bool(self.tracking_clients or events))
 
     # --- tracking clients --------------------------------------------------------------------
 
@@ -108,33 +106,12 @@ class TrackingTable:
         known = state.commands.get(command.name)
         if known is None:
 
-            def read(keyspace: Keyspace, argv: Argv) -> Reply:
-                self._track_in_order(
-                    keyspace, partial(self._track_keys, client, keys_of(command, argv))
-                )
-                return command.handler(keyspace, argv)
+            def tracking_of(argv: Argv) -> Track:
+                return partial(self._track_keys, client, keys_of(command, argv))
 
-            def run(keyspace: Keyspace, argv: Argv) -> Reply:
-                """As in Redis, any read by a script tracks all its declared keys."""
-                track = partial(self._track_keys, client, keys_of(command, argv))
-                keyspace.on_script_read = partial(self._track_in_order, keyspace, track)
-                try:
-                    return command.handler(keyspace, argv)
-                finally:
-                    keyspace.on_script_read = None
-
-            handler = run if command.flags & SCRIPT else read
+            handler = TrackedRead(command.handler, command.flags & SCRIPT != 0, tracking_of)
             known = state.commands[command.name] = command.with_handler(handler)
         return known
-
-    @staticmethod
-    def _track_in_order(keyspace: Keyspace, track: Callable[[], None]) -> None:
-        """Track the keys only after all earlier changes have been turned into invalidations."""
-        changes = keyspace.changed
-        if changes is None or not (changes or keyspace.effects is not None):
-            track()
-        elif not changes or changes[-1] is not track:
-            changes.append(track)
 
     def _track_keys(self, client: Session, keys: list[bytes]) -> None:
         if client.tracking is None:

@@ -194,9 +194,9 @@ class ClusterCoordinator:
         """Return the current members by node number."""
         return {number: each.member for number, each in self.topology.members.items()}
 
-    def _publish(self, channel: bytes, message: bytes) -> None:
-        """Send a pub/sub message to all reachable peers."""
-        self.network.publish(channel, message)
+    def _publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+        """Send a pub/sub message to one peer or, by default, to all reachable ones."""
+        self.network.publish(channel, message, recipient)
         self.node.runtime.request_end_of_turn()
 
     def _introduction(self) -> bytes:
@@ -414,7 +414,7 @@ class ClusterCoordinator:
         self._broadcaster = Broadcaster(
             node, partitions, calls, self._publish, self.membership.starts
         )
-        self.network.on_publication = self._broadcaster.handle_publication
+        self.network.on_publication = self._broadcaster.sequencer.receive
         return partitions.replicas[0]
 
     def joining_nodes(self) -> list[Member]:

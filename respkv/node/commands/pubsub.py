@@ -71,7 +71,7 @@ def punsubscribe(session: Connection, argv: Argv) -> Reply:
 @command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub")
 def publish(session: Connection, argv: Argv) -> Reply:
     """Publish a message; return the number of receivers (in cluster mode, on this node only)."""
-    return session.node.pubsub.publish(argv[1], argv[2])
+    return session.node.pubsub.publish(argv[1], argv[2], session)
 
 
 # --- shard channels ------------------------------------------------------------------------------
@@ -117,7 +117,7 @@ def sunsubscribe(session: Connection, argv: Argv) -> Reply:
 
 
 def _spublish_here(session: Connection, argv: Argv) -> Reply:
-    return session.node.pubsub.publish_to_shard(argv[1], argv[2])
+    return session.node.pubsub.publish_to_shard(argv[1], argv[2], session)
 
 
 @command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub", keys=(1, 1, 1),

@@ -57,6 +57,7 @@ class Connection(Dispatcher):
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._transport: Any = None
         self._writer: SocketWriter | None = None
+        self._withheld: list[tuple[int, bytes]] = []  # output, and the message that it waits for
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
         self._streamed = StreamedOutput(node)
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
@@ -260,7 +261,8 @@ class Connection(Dispatcher):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
-        return not self._streamed.is_pending and self.node.router.is_idle(self)
+        is_outstanding = self._streamed.is_pending or self.awaited_message != 0
+        return not is_outstanding and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
         """Return the requests that wait for `resume`, or None if none are suspended."""
@@ -372,7 +374,24 @@ class Connection(Dispatcher):
         self.replies.clear()
         self._write(data)
 
+    def release_output(self, message: int) -> None:
+        """Send the output that was withheld until the leader had ordered this message."""
+        withheld, awaited = self._withheld, self.awaited_message
+        count = 0
+        while count < len(withheld) and withheld[count][0] <= message:
+            count += 1
+        self.awaited_message = 0
+        if count:
+            data = b"".join([output for _, output in withheld[:count]])
+            del withheld[:count]
+            self._write(data)
+        if awaited > message:
+            self.awaited_message = awaited
+
     def _write(self, data: bytes) -> None:
+        if self.awaited_message:
+            self._withheld.append((self.awaited_message, data))
+            return
         if self._writer is None or not self._writer.send(data):
             return
         self.node.output_bytes += len(data)
@@ -474,6 +493,7 @@ class Connection(Dispatcher):
     def close_now(self) -> None:
         """Send the replies that are ready, then close."""
         self.send_replies()
+        self.release_output(self.awaited_message)
         self.closing = True
         self.node.end_blocking(self)
         self._transport.close()

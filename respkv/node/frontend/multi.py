@@ -23,10 +23,12 @@ from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.admission import OUT_OF_MEMORY
+from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import select_in_transaction
+from respkv.replica.protocol.forward import SESSION_SEMANTICS
 from respkv.scripts.cache import is_evalsha, is_function
-from respkv.scripts.queued import QueuedScripts
+from respkv.scripts.queued import CachingScript, QueuedScripts
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -180,6 +182,8 @@ class Multi:
             return
         is_awaited = self.runs_alone
         if transaction.has_scripts:
+            if self.runs_alone and transaction.is_speculative and transaction.writes:
+                self._publish_with_scripts(transaction)
             is_awaited |= self._find_scripts(session, transaction)
         raws = self._raws if transaction.writes else []
         session.transaction = None
@@ -196,6 +200,19 @@ class Multi:
             if error is not None:
                 transaction.commands[position] = _failing_handler(error), argv, True
         self._encode_again(transaction)
+
+    def _publish_with_scripts(self, transaction: Transaction) -> None:
+        """Make the queued messages leave with those of the scripts, where the scripts run."""
+        node = self._node
+        if node.cluster is not None and node.cluster.view.semantics < SESSION_SEMANTICS:
+            return
+        for position, (handler, argv, _) in enumerate(transaction.commands):
+            command = lookup(argv[0])
+            if command is None or command.name not in (b"PUBLISH", b"SPUBLISH"):
+                continue
+            if handler is (command.in_transaction or command.handler):  # else the ACL refuses it
+                handler = Publication(command.name == b"SPUBLISH", node.pubsub.receivers)
+                transaction.commands[position] = handler, argv, False
 
     def _find_scripts(self, session: Session, transaction: Transaction) -> bool:
         """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.
@@ -215,7 +232,7 @@ class Multi:
                 command, found = scripts.with_source(command, argv)
                 handler = session.as_user(node.tracking.with_tracking(session, command)).handler
                 if has_source:
-                    handler = scripts.caching(argv[1], handler)
+                    handler = CachingScript(node.scripts, handler)
                 transaction.commands[position] = handler, found, False
         self._encode_again(transaction)
         return scripts.changes_cache

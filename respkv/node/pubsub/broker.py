@@ -62,6 +62,16 @@ class Subscriber(Protocol):
         ...
 
 
+class Publisher(Protocol):
+    """The part of a client that keeps its replies back until its messages are ordered."""
+
+    awaited_message: int
+
+    def release_output(self, message: int) -> None:
+        """Send the output that was withheld until the leader had ordered this message."""
+        ...
+
+
 class PubSub:
     """The subscription table of one node.
 
@@ -73,11 +83,11 @@ class PubSub:
             kind: {} for kind in KINDS
         }
         self._patterns = PatternIndex()
-        # With peers: forwards each published message to them.
+        # Cluster mode: forwards each published message to the peers.
         self.to_other_nodes: Callable[[bytes, bytes], None] | None = None
-        # Replicated mode only: forwards shard messages, counts the peers' subscribers, and reports
-        # local subscription changes to the peers.
-        self.to_other_shards: Callable[[bytes, bytes], None] | None = None
+        # Replicated mode only: delivers messages on all nodes in one order, counts the peers'
+        # subscribers, and reports local subscription changes to the peers.
+        self.in_order: Callable[[bytes, bytes, bool, Publisher | None], None] | None = None
         self.remote_subscribers = RemoteSubscribers()
         self.changed: Callable[[Kind, bytes], None] = lambda *_: None
 
@@ -126,14 +136,26 @@ class PubSub:
             for client in list(subscribers[name]):
                 client.push(encode(self._unsubscribe(client, SHARD, name), client.resp))
 
-    def publish(self, channel: bytes, message: bytes) -> int:
+    def publish(self, channel: bytes, message: bytes, publisher: Publisher | None = None) -> int:
         """Publish a message on all nodes, and return the number of deliveries.
 
         In cluster mode, only the deliveries on this node are counted.
         """
+        if self.in_order is not None:
+            self.in_order(channel, message, False, publisher)
+            return self.receivers(channel, False)
         if self.to_other_nodes is not None:
             self.to_other_nodes(channel, message)
-        return self.deliver(channel, message) + self.remote_subscribers.receivers(channel)
+        return self.deliver(channel, message)
+
+    def receivers(self, channel: bytes, to_shard: bool) -> int:
+        """Return how many deliveries a message to a channel or shard channel causes."""
+        if to_shard:
+            return self.count(SHARD, channel)
+        here = len(self.subscribers[CHANNEL].get(channel, ()))
+        for pattern in self._patterns.matching(channel):
+            here += len(self.subscribers[PATTERN][pattern])
+        return here + self.remote_subscribers.receivers(channel)
 
     def deliver(self, channel: bytes, message: bytes) -> int:
         """Deliver a message to the local subscribers, and return the number of deliveries."""
@@ -146,13 +168,14 @@ class PubSub:
             sent += _send(self.subscribers[PATTERN][pattern], push)
         return sent
 
-    def publish_to_shard(self, channel: bytes, message: bytes) -> int:
+    def publish_to_shard(
+        self, channel: bytes, message: bytes, publisher: Publisher | None = None
+    ) -> int:
         """Publish a message to a shard channel, and return the number of its subscribers."""
-        if self.to_other_shards is not None:
-            self.to_other_shards(channel, message)
-        return self.deliver_to_shard(channel, message) + self.remote_subscribers.count(
-            SHARD.letter, channel
-        )
+        if self.in_order is None:
+            return self.deliver_to_shard(channel, message)
+        self.in_order(channel, message, True, publisher)
+        return self.receivers(channel, True)
 
     def deliver_to_shard(self, channel: bytes, message: bytes) -> int:
         """Deliver a message to a shard channel's local subscribers, and return their number."""

@@ -26,7 +26,11 @@ class Notifications:
         """Publish an event on the key's keyspace channel and on the event's keyevent channel."""
         if not self._notifies_for(key):
             return
+        pubsub = self._pubsub
+        # Every replica sees a change, but only one node sees the miss of a read.
+        is_local = pubsub.in_order is None or event != b"keymiss"
+        send = pubsub.deliver if is_local else pubsub.publish
         if "K" in self._letters:
-            self._pubsub.deliver(b"__keyspace@%d__:%b" % (db, key), event)
+            send(b"__keyspace@%d__:%b" % (db, key), event)
         if "E" in self._letters:
-            self._pubsub.deliver(b"__keyevent@%d__:%b" % (db, event), key)
+            send(b"__keyevent@%d__:%b" % (db, event), key)

@@ -16,6 +16,7 @@ from respkv.node.frontend.dispatch import LATER
 from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
+from respkv.node.replicated.message_sequencer import MessageSequencer
 from respkv.node.replicated.pause_barrier import PauseBarrier, confirm_as_leader
 from respkv.node.replicated.remote_session import RemoteSession
 from respkv.node.replicated.subscriber_gossip import SubscriberGossip
@@ -26,6 +27,7 @@ from respkv.wire.run import Argv
 
 STATE_TICKS: Final = 10  # interval of the STATE messages, by which a node detects missed updates
 PAUSE_RETRY_SECONDS: Final = 0.05  # while there is no leader
+SUBSCRIBE_RETRY_SECONDS: Final = 0.001  # while the client's own messages are on their way
 
 # RPCs between nodes, in addition to the broadcast commands below.
 GET_SCRIPT: Final = b"SCRIPT-TEXT"
@@ -34,10 +36,6 @@ PAUSED_NODES: Final = b"PAUSED-NODES"
 STATE: Final = b"STATE"
 SUBSCRIBERS: Final = b"SUBSCRIBERS"
 SUBSCRIBERS_WANTED: Final = b"SUBSCRIBERS-WANTED"
-
-# Prefixes of a forwarded message's channel: an ordinary channel or a shard channel.
-CHANNEL_MARK: Final = b"c"
-SHARD_MARK: Final = b"s"
 
 NOT_PAUSED: Final = (
     b"TRYAGAIN no leader has confirmed the pause, so earlier writes may still be applied"
@@ -121,10 +119,10 @@ class Broadcaster:
         node: Node,
         partitions: Partitions,
         calls: NodeRpc,
-        publish: Callable[[bytes, bytes], None],
+        publish: Callable[[bytes, bytes, int], None],
         starts: int,
     ) -> None:
-        """`publish` sends a pub/sub message to all peers; `starts` is this node's start count."""
+        """`publish` sends a pub/sub message to peers; `starts` is this node's start count."""
         self._node = node
         self._view = partitions.view
         self._partitions = partitions
@@ -138,9 +136,8 @@ class Broadcaster:
         self._gossip = SubscriberGossip(
             node.pubsub, self._view.reachable_peers, node.call_soon, self._send_subscribers, starts
         )
-        pubsub = node.pubsub
-        pubsub.to_other_nodes = lambda channel, message: publish(CHANNEL_MARK + channel, message)
-        pubsub.to_other_shards = lambda channel, message: publish(SHARD_MARK + channel, message)
+        self.sequencer = MessageSequencer(node, self._view, partitions.replicas[0], publish, starts)
+        node.pubsub.in_order = self.sequencer.publish
 
     # --- commands of clients -----------------------------------------------------------------
 
@@ -148,6 +145,12 @@ class Broadcaster:
         """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:
             return is_evalsha(command) and self._fetch_script(client, command, argv)
+        if client.awaited_message and command.name.endswith(b"SUBSCRIBE"):
+            # Its earlier messages must find the subscriptions that it had when it sent them.
+            self._node.command_stats.call(command.display_name, -1)
+            client.wait_with([argv])
+            self._node.call_later(SUBSCRIBE_RETRY_SECONDS, client.resume)
+            return True
         combine = BROADCAST_COMMANDS.get(command.name)
         if combine is None or client.transaction is not None:
             return False
@@ -278,16 +281,10 @@ class Broadcaster:
 
     # --- one-way messages --------------------------------------------------------------------
 
-    def handle_publication(self, channel: bytes, message: bytes) -> None:
-        """Deliver a pub/sub message that a peer's client has published."""
-        if channel.startswith(SHARD_MARK):
-            self._node.pubsub.deliver_to_shard(channel[1:], message)
-        else:
-            self._node.pubsub.deliver(channel[1:], message)
-
     def tick(self) -> None:
         """Drop unreachable peers' subscriber counts, and send STATE to the peers that are due."""
         self._ticks += 1
+        self.sequencer.tick()
         reachable = set(self._view.reachable_peers())
         for node in self._reachable - reachable:
             self._gossip.forget(node)

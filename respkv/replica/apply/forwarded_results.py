@@ -3,18 +3,24 @@
 Only the leader runs a script, so only the leader knows its reply. The replies are stored in the
 entry. The forwarding node therefore has them as soon as it applies the entry, even if the leader
 has failed by then.
+
+If a client of the batch uses CLIENT TRACKING, the results also list the keys that each item changed
+and the commands that read in between. Replaying the entry shows neither who wrote a key, which
+NOLOOP needs, nor whether a read came before or after a write.
 """
 
 import struct
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import SCRIPT, Argv, lookup
+from respkv.commands.table import PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.keyspace import Change
+from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
 from respkv.replica.apply.effects_log import encode_watched, read_watched
 from respkv.replica.apply.speculative_run import Outcome
 from respkv.replica.apply.transaction import DeferredReply, Transaction
-from respkv.replica.batch import LOCAL, Handler, Item, select_in_transaction
+from respkv.replica.batch import LOCAL, Batch, Handler, Item, select_in_transaction
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import EncodedReply, Reply, encode
@@ -23,6 +29,7 @@ from respkv.wire.run import encode_command
 
 _ITEM: Final = b"RESPKV.ITEM"
 _TRANSACTION: Final = b"RESPKV.TRANSACTION"
+_TRACKING: Final = b"TRACKING"  # the optional last word of an item's header
 RESULTS_BYTES_MAX: Final = 64 << 20  # of one batch
 TOO_LONG: Final = (
     b"ERR the script has run, but its reply is longer than 64 MiB and cannot be forwarded: "
@@ -32,41 +39,75 @@ TOO_LONG: Final = (
 BLOCKED: Final = 0  # kinds of results
 REPLIES: Final = 1
 QUEUED: Final = 2  # replies to a transaction's commands, except its connection-local ones
+CHANGES: Final = 3  # precedes the item's other result
 _RESULT: Final = struct.Struct("<BIQi")  # kind, number of replies or position, timeout, database
 _REPLY: Final = struct.Struct("<?I")  # whether it is an error, bytes
 
+ONE_KEY: Final = 0  # kinds of changes
+ALL_KEYS: Final = 1
+READ_BY: Final = 2
+_CHANGE: Final = struct.Struct("<BI")  # kind, length of the key or number of the reading command
 
-def encode_items(items: list[Item]) -> bytes:
-    """Encode a batch's items for the leader, omitting connection-local ones."""
+
+class _Read:
+    """On the leader: marks a forwarded command's read among the changes."""
+
+    def __init__(self, argv: Argv) -> None:
+        self.argv = argv
+
+    def __call__(self) -> None:
+        """Do nothing: the follower tracks the keys."""
+
+
+def encode_items(items: list[Item], may_track: bool) -> bytes:
+    """Encode a batch's items for the leader, omitting connection-local ones.
+
+    `may_track`: the leader can report changes.
+    """
     parts: list[bytes] = []
     for client, handler, argvs, db, kind, principal in items:
         if kind == LOCAL:
             continue
         resp = 2 if client is None else client.resp
-        name = _TRANSACTION if isinstance(handler, Transaction) else _ITEM
-        words = [b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
-        parts.append(encode_command([name, *words]))
+        name = _ITEM
+        watches: list[bytes] = []
         if isinstance(handler, Transaction):
-            parts += map(encode_watched, handler.watches)
+            name, resp = _TRANSACTION, _version_after(handler, resp)
+            watches += map(encode_watched, handler.watches)
             argvs = [argv for _, argv, local in handler.commands if not local]
+        words = [name, b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
+        if may_track and client is not None and client.is_tracking:
+            words.append(_TRACKING)
+        parts.append(encode_command(words))
+        parts += watches
         parts += map(encode_command, argvs)
     return b"".join(parts)
 
 
-def read_items(payload: bytes) -> tuple[list[Item], list[int]]:
-    """Decode `encode_items`: return the items, and the RESP version of each item's client."""
+def _version_after(transaction: Transaction, resp: int) -> int:
+    """Return the RESP version of the reply to EXEC: a queued HELLO changes it."""
+    for _, argv, local in transaction.commands:
+        if local and argv[0].upper() == b"HELLO" and argv[1:2] in ([b"2"], [b"3"]):
+            resp = int(argv[1])
+    return resp
+
+
+def read_items(payload: bytes, batch: Batch) -> None:
+    """Decode `encode_items` into a batch."""
     parser = RequestParser(len(payload))
-    items: list[Item] = []
-    versions: list[int] = []
+    items = batch.items
     transaction: Transaction | None = None
     principal = NODE
+    is_tracking = False
     for argvs, _ in parser.feed(payload):
         for argv in argvs:
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
                 db, kind, resp = map(int, argv[1:4])
                 principal = read_principal(argv[4:])
-                versions.append(resp)
+                is_tracking = len(argv) > 6 and argv[6] == _TRACKING
+                batch.reports_changes |= is_tracking
+                batch.versions.append(resp)
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
                 called = [[b"EXEC"]] if transaction else []
@@ -74,32 +115,80 @@ def read_items(payload: bytes) -> tuple[list[Item], list[int]]:
             elif transaction is not None and name == b"RESPKV.WATCHED":
                 transaction.watches.append(read_watched(argv))
             elif transaction is not None:
-                transaction.commands.append((_handler(argv, principal.name), argv, False))
+                handler = _handler(argv, principal.name, is_tracking)
+                transaction.commands.append((handler, argv, False))
             else:
                 _, _, called, db, kind, _ = items[-1]
                 called.append(argv)
-                items[-1] = None, _handler(argv, principal.name), called, db, kind, principal
-    return items, versions
+                handler = _handler(argv, principal.name, is_tracking)
+                items[-1] = None, handler, called, db, kind, principal
 
 
 def _unknown(_: object, argv: Argv) -> Reply:
     raise InvariantViolation(f"a forwarded item without commands: {argv!r}")
 
 
-def _handler(argv: Argv, user: bytes) -> Handler:
+def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     if argv[0].upper() == b"SELECT":
         return select_in_transaction
     command = lookup(argv[0])
     if command is None:
         raise InvariantViolation(f"unknown command in a forwarded batch: {argv[0]!r}")
-    return AsUser(user, command.handler) if user and command.flags & SCRIPT else command.handler
+    if command.flags & PUBSUB:
+        return Publication(command.name == b"SPUBLISH", lambda *_: 0)  # the follower counts
+    if command.subcommands and len(argv) > 1:
+        flags = command.subcommands.get(argv[1].upper(), command).flags
+    else:
+        flags = command.flags
+    handler: Handler = command.handler
+    if is_tracking and flags & (READONLY | SCRIPT):
+        handler = TrackedRead(handler, flags & SCRIPT != 0, _Read)
+    return AsUser(user, handler) if user and flags & SCRIPT else handler
 
 
-def encode_results(outcomes: list[Outcome], versions: list[int]) -> bytes:
+def _calls_of(item: Item) -> list[tuple[Handler, Argv]]:
+    """Return the commands of an item that the leader runs."""
+    handler = item[1]
+    if isinstance(handler, Transaction):
+        return [(each, argv) for each, argv, local in handler.commands if not local]
+    return [(handler, argv) for argv in item[2]]
+
+
+def tracked_reads(items: list[Item]) -> list[Track]:
+    """Return the calls that track the keys of every tracked command among the items."""
+    found = [
+        tracking_of(handler, argv)
+        for item in items
+        if item[0] is not None and item[0].is_tracking
+        for handler, argv in _calls_of(item)
+    ]
+    return [track for track in found if track is not None]
+
+
+def _encode_changes(outcome: Outcome) -> bytes:
+    numbers = {id(argv): number for number, (_, argv) in enumerate(_calls_of(outcome.item))}
+    parts: list[bytes] = []
+    listed: set[bytes] = set()  # the keys since the last read
+    for change in outcome.changed or ():
+        if change is None:
+            parts.append(_CHANGE.pack(ALL_KEYS, 0))
+        elif isinstance(change, _Read):
+            parts.append(_CHANGE.pack(READ_BY, numbers[id(change.argv)]))
+            listed.clear()
+        elif isinstance(change, bytes) and change not in listed:
+            parts.append(_CHANGE.pack(ONE_KEY, len(change)) + change)
+            listed.add(change)
+    header: bytes = _RESULT.pack(CHANGES, len(parts), 0, 0)
+    return header + b"".join(parts)
+
+
+def encode_results(outcomes: list[Outcome], batch: Batch) -> bytes:
     """Encode the replies of a forwarded batch, each in its client's RESP version."""
     parts: list[bytes] = []
     bytes_left = RESULTS_BYTES_MAX
-    for outcome, resp in zip(outcomes, versions, strict=False):
+    for outcome, resp in zip(outcomes, batch.versions, strict=False):
+        if batch.reports_changes:
+            parts.append(_encode_changes(outcome))
         handler = outcome.item[1]
         replies = outcome.replies
         if outcome.blocked is not None:
@@ -129,9 +218,30 @@ class Results:
     def __init__(self, encoded: bytes) -> None:
         self._payload = encoded
         self._at = 0
+        self.has_changes = len(encoded) > 0 and encoded[0] == CHANGES
 
     def __bool__(self) -> bool:
         return self._at < len(self._payload)
+
+    def pop_changes(self, item: Item) -> list[Change]:
+        """Return the next item's changes and tracked reads; call it before `pop` if `has_changes`."""
+        count = _RESULT.unpack_from(self._payload, self._at)[1]
+        self._at += _RESULT.size
+        calls = _calls_of(item)
+        changes: list[Change] = []
+        for _ in range(count):
+            kind, number = _CHANGE.unpack_from(self._payload, self._at)
+            self._at += _CHANGE.size
+            if kind == ONE_KEY:
+                changes.append(self._payload[self._at : self._at + number])
+                self._at += number
+            elif kind == ALL_KEYS:
+                changes.append(None)
+            else:
+                track = tracking_of(*calls[number])
+                if track is not None:
+                    changes.append(track)
+        return changes
 
     def pop(self, item: Item) -> tuple[list[Reply], tuple[int, BlockedReply] | None]:
         """Return the next item's replies, and the position of its last call if that blocked."""

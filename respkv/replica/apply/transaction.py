@@ -8,9 +8,11 @@ from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, ScriptTooSlow
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
+from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, Principal
+from respkv.scripts.queued import CachingScript
 from respkv.wire.reply import NULL_ARRAY, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
@@ -136,7 +138,7 @@ class Transaction:
             if local:
                 if not flags & PUBSUB:
                     reply = execute(handler, self.client, command_argv)
-            elif flags & SPECULATIVE or not effects.is_logged:
+            elif flags & (SPECULATIVE | PUBSUB) or not effects.is_logged:
                 keyspace.applying = False
                 reply = self._run(keyspace, handler, command_argv)
             else:
@@ -181,11 +183,14 @@ class Transaction:
         """Merge the leader's replies to a forwarded transaction with the local commands'."""
         self.ran, self.last_db = True, last_db
         rest = iter(replies)
-        self.replies = [
-            execute(handler, self.client, argv) if local else next(rest)
-            for handler, argv, local in self.commands
-        ]
-        for reply in self.replies:
+        self.replies = []
+        for handler, argv, local in self.commands:
+            reply = execute(handler, self.client, argv) if local else next(rest)
+            if isinstance(handler, CachingScript):
+                handler.cache_source(argv)
+            elif isinstance(handler, Publication) and not is_error(reply):
+                reply = handler.reply(argv)
+            self.replies.append(reply)
             if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
         return joined(self.replies)

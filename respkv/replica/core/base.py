@@ -67,6 +67,7 @@ class ReplicaBase(LogClient):
         self.speculative_run: SpeculativeRun | None = None
         self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
         self.read_queue = ReadIndexQueue()
+        self.watches_changes = False  # this node has a consumer of `Keyspace.changed`
         self._evict_serial = 0
         self._evict_command: Command = internal_command(b"RESPKV.EVICT")
         self._databases_command: Command = internal_command(b"RESPKV.DATABASES")
@@ -152,6 +153,15 @@ class ReplicaBase(LogClient):
     def _redirecting(self, client: Client) -> Handler:
         """Return a handler that redirects a read, to the leader known when the handler runs."""
         return lambda _, argv: self._redirection(client, argv)
+
+    def watch_changes(self, is_wanted: bool) -> None:
+        """Start or stop recording changed keys; a running batch may need them for its follower."""
+        self.watches_changes = is_wanted
+        run = self.speculative_run
+        if not (is_wanted or (run is not None and not run.is_logged and run.batch.reports_changes)):
+            self.keyspace.changed = None
+        elif self.keyspace.changed is None:
+            self.keyspace.changed = []
 
     def notify_changes(self, client: Client | None) -> None:
         """Report the keys changed since the last call to the notifier, as changes by `client`."""

@@ -7,8 +7,8 @@ from respkv.entry import COMMANDS, FORWARDED
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line
-from respkv.replica.apply.forwarded_results import Results, encode_results
-from respkv.replica.apply.speculative_run import SpeculativeRun
+from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
+from respkv.replica.apply.speculative_run import Outcome, SpeculativeRun
 from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
@@ -122,6 +122,8 @@ class Executor:
             replica.refusals.growth,
             self._is_time_up,
         )
+        if batch.reports_changes:
+            replica.watch_changes(replica.watches_changes)
         return self._resume_run(replica, run)
 
     def _is_time_up(self) -> bool:
@@ -151,13 +153,15 @@ class Executor:
         batch, effects = run.batch, run.effects
         replica.raft.is_held = False
         run.is_logged = True
+        if batch.reports_changes:
+            replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         if origin is not None:
             node, kind = origin.sender, FORWARDED
-            results = encode_results(run.outcomes, batch.versions)
+            results = encode_results(run.outcomes, batch)
             has_rest = len(run.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             answer_forward(replica, origin, ENDED)
@@ -173,6 +177,7 @@ class Executor:
         rest.items, rest.is_speculative = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
+            rest.reports_changes = batch.reports_changes
         replica.proposals.insert_rest(batch, rest)
         return False
 
@@ -196,14 +201,18 @@ class Executor:
             self._runtime.run_steps(mark_announced())  # starts after this turn's messages left
         return False
 
-    def check_busy(self, replica: ReplicaBase, busy_after_ms: int) -> None:
-        """Once a script has run for `busy_after_ms`, answer the clients behind it with BUSY."""
+    def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
+        """Refuse new commands once a script has run for `busy_after_ms`; return True at that time."""
         waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
         if replica.refusals.busy or not 0 < busy_after_ms <= waited_ms:
-            return
+            return False
         run = replica.speculative_run
         program = None if run is None else run.run.program
         replica.refusals.refuse_all(busy_error_line(program))
+        return True
+
+    def refuse_waiting(self, replica: ReplicaBase) -> None:
+        """Answer the waiting reads and the current batch with BUSY."""
         # A client with a command in the running batch gets its other replies after that one.
         behind = {id(item[0]) for batch in replica.proposals.sealed for item in batch.items}
         for item in replica.read_queue.pop_all():
@@ -262,16 +271,33 @@ class Executor:
 
     def deliver_forwarded(
         self, replica: ReplicaBase, batch: Batch, origin: Origin, index: int
-    ) -> None:
-        """Answer the clients of a forwarded batch with the results that its entry carries."""
+    ) -> list[Outcome]:
+        """Answer the clients of a forwarded batch with the results of its just replayed entry.
+
+        Return the changes of each item, if the leader has reported them.
+        """
+        outcomes: list[Outcome] = []
+        if batch.is_abandoned:  # its remaining items no longer match the results
+            return outcomes
         results = Results(origin.results)
         items = batch.items
+        replayed = replica.keyspace.changed
+        if replayed is not None and results.has_changes:
+            replayed[:] = [change for change in replayed if callable(change)]  # the notifications
+        elif replayed is not None:
+            # The order is unknown before `SESSION_SEMANTICS`: a key may be invalidated needlessly.
+            reads = tracked_reads(items)
+            replayed[:0] = reads
+            replayed.extend(reads)
         done = 0
         for item in items:
             client, _, _, _, kind, _ = item
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:
+                if results.has_changes:
+                    outcomes.append(Outcome(item))
+                    outcomes[-1].changed = results.pop_changes(item)
                 replies, blocked = results.pop(item)
                 if client is not None:
                     client.written_index = index
@@ -286,3 +312,4 @@ class Executor:
                 break  # the rest is in a later entry
             done += 1
         del items[:done]
+        return outcomes

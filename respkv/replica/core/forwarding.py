@@ -14,6 +14,7 @@ from respkv.replica.protocol.forward import (
     BEGUN,
     LOST_REFUSAL,
     REFUSED,
+    SESSION_SEMANTICS,
     Forward,
     ForwardAnswer,
     ForwardingState,
@@ -62,7 +63,10 @@ class Forwarder:
                     self._send(replica, batch)
 
     def _send(self, replica: ReplicaBase, batch: Batch) -> None:
-        payload = encode_items(batch.items) if batch.is_speculative else b"".join(batch.payload)
+        if batch.is_speculative:
+            payload = encode_items(batch.items, replica.raft.semantics >= SESSION_SEMANTICS)
+        else:
+            payload = b"".join(batch.payload)
         replica.peers.send(
             Forward(
                 replica.raft.node_id,
@@ -116,7 +120,7 @@ class Forwarder:
         if message.term != replica.leading_term:
             return
         if self.window.accept(message):
-            if replica.refusals.flags & WRITE and message.payload:
+            if replica.refusals.flags & WRITE and (message.payload or replica.refusals.busy):
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
             else:
                 self.arrived.append(message)
@@ -136,11 +140,28 @@ class Forwarder:
             batch.payload_bytes = len(message.payload)
             if message.is_speculative:
                 batch.is_speculative = True
-                batch.items, batch.versions = read_items(message.payload)
+                read_items(message.payload, batch)
             else:
                 batch.payload.append(message.payload)
             self._proposals.append(batch)
             replica.propose_in_order(batch)
+
+    def refuse_queued(self, replica: ReplicaBase) -> None:
+        """Refuse the batches of all nodes that wait behind a script, now that it counts as busy."""
+        busy = replica.refusals.busy
+        waiting, self.arrived = self.arrived, []
+        for batch in self._proposals.sealed:
+            if batch.state != QUEUED:
+                continue
+            if batch.origin is not None:
+                waiting.append(batch.origin)
+                batch.items, batch.origin = [], None
+            elif batch.needs_entry():
+                batch.refuse(busy)
+        for message in waiting:
+            if message.term == replica.leading_term:
+                self.window.refuse(message, busy)
+                answer_forward(replica, message, REFUSED, busy)
 
     def drop_arrived(self) -> None:
         """Drop the followers' batches that are not proposed yet: this replica no longer leads."""

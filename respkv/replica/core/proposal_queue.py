@@ -2,7 +2,7 @@
 
 from collections import deque
 
-from respkv.replica.batch import COLLECTING, QUEUED, Batch
+from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, Batch
 
 
 class ProposalQueue:
@@ -90,6 +90,44 @@ class ProposalQueue:
             for part in reversed(batch.split_reads_from_scripts()):
                 self._insert(position, part)
 
+    def take_refused(self) -> list[Batch]:
+        """Take the items that need not wait for the batches ahead, which may run a long script.
+
+        These items will get no entry, and their clients have no earlier item in the queue. The
+        caller must answer them, in order. Each batch returned holds those of one sealed batch.
+        """
+        if not any([batch.state == REFUSED for batch in self.sealed]):
+            return []
+        taken: list[Batch] = []
+        waiting: set[int] = set()  # the ids of the clients that have an item left
+        kept: list[Batch] = []
+        for batch in self.sealed:
+            if not (batch.is_in_flight or batch.needs_entry()):
+                part = Batch(batch.serial, batch.state)
+                part.refusal = batch.refusal
+                part.items = [item for item in batch.items if id(item[0]) not in waiting]
+                batch.items = [item for item in batch.items if id(item[0]) in waiting]
+                taken.append(part)
+                batch.payload = []
+                self.resize(batch, 0)
+                # One empty batch completes the serials of those before it, so they cannot pile up.
+                if kept and _is_empty(kept[-1]) and _is_empty(batch) and not batch.is_part:
+                    kept.pop()
+            waiting.update([id(item[0]) for item in batch.items if item[0] is not None])
+            kept.append(batch)
+        self.sealed.clear()
+        self.sealed.extend(kept)
+        return taken
+
+    def release(self, taken: list[Batch]) -> None:
+        """Mark the clients of answered `take_refused` items as idle, unless they have others."""
+        waiting = {id(item[0]) for batch in [*self.sealed, self.current] for item in batch.items}
+        for batch in taken:
+            for item in batch.items:
+                client = item[0]
+                if client is not None and id(client) not in waiting:
+                    client.batch_serial = 0
+
     def unproposed(self) -> list[Batch]:
         """Return the sealed batches that still need an entry, oldest first."""
         return [batch for batch in self.sealed if not batch.is_in_flight and batch.needs_entry()]
@@ -109,3 +147,7 @@ class ProposalQueue:
     def _insert(self, position: int, batch: Batch) -> None:
         self.sealed.insert(position, batch)
         self.pending_bytes += batch.payload_bytes
+
+
+def _is_empty(batch: Batch) -> bool:
+    return not (batch.items or batch.is_in_flight or batch.needs_entry())

@@ -96,7 +96,7 @@ def test_counts_converge_once_messages_arrive_again(seed: int) -> None:
             here = [len(each.subscribers[kind].get(name, ())) for each in nodes.pubsub.values()]
             assert {each.count(kind, name) for each in nodes.pubsub.values()} == {sum(here)}
             assert {name in each.names(kind) for each in nodes.pubsub.values()} == {sum(here) > 0}
-    sent = {node: nodes.pubsub[node].publish(b"a", b"hello") for node in NODES}
+    sent = {node: nodes.pubsub[node].receivers(b"a", False) for node in NODES}
     counted = [nodes.pubsub[1].count(CHANNEL, b"a")]
     counted += [nodes.pubsub[1].count(PATTERN, pattern) for pattern in (b"a", b"a*", b"*")]
     assert set(sent.values()) == {sum(counted)}

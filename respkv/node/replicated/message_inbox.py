@@ -1,0 +1,99 @@
+"""Replicated mode: delivers the pub/sub messages that leaders have ordered to local subscribers."""
+
+from heapq import heappop, heappush
+from typing import Final
+
+from respkv.node.pubsub.broker import PubSub
+from respkv.replica.replica import Replica
+
+HOLD_TICKS_MAX: Final = 10  # a replica that lags for longer no longer holds messages back
+
+
+class PubSubMessage:
+    """A published message. `number` counts the messages of `origin`, the publisher's node."""
+
+    __slots__ = ("channel", "number", "origin", "text", "to_shard")
+
+    def __init__(
+        self, origin: int, number: int, to_shard: bool, channel: bytes, text: bytes
+    ) -> None:
+        self.origin = origin
+        self.number = number
+        self.to_shard = to_shard
+        self.channel = channel
+        self.text = text
+
+
+class MessageInbox:
+    """Delivers each message at most once, by term and then in order of arrival.
+
+    A message is held in two cases:
+
+    - The replica has yet to apply `index`, the leader's commit index when it ordered the message.
+      Keyspace notifications and invalidations of earlier writes then come first. Without either
+      nothing waits.
+    - Its term is new since the last tick. The previous leader's last messages come over another
+      link, which may not have been read yet. Those that arrive even later are dropped.
+    """
+
+    def __init__(self, pubsub: PubSub, replica: Replica) -> None:
+        self._pubsub = pubsub
+        self._replica = replica
+        # A heap of (term, arrival, index, tick of the arrival, message).
+        self._held: list[tuple[int, int, int, int, PubSubMessage]] = []
+        self._arrivals = 0
+        self._ticks = 0
+        self._newest_term = 0
+        self._open_term = 0  # messages up to this term may be delivered
+        self._delivered_term = 0
+        self._delivered: dict[int, int] = {}  # by origin: the number of its last message
+        self._awaited_index = 0
+
+    def add(self, term: int, index: int, message: PubSubMessage) -> None:
+        """Deliver a message that the leader of `term` has ordered, now or when it is due."""
+        if not self._held and term <= self._open_term and self._has_notified(index):
+            self._deliver(term, message)
+            return
+        self._newest_term = max(self._newest_term, term)
+        self._arrivals += 1
+        heappush(self._held, (term, self._arrivals, index, self._ticks, message))
+        self._release()
+
+    def add_unordered(self, message: PubSubMessage) -> None:
+        """Deliver a message that no leader has ordered, after all that have arrived."""
+        self.add(self._newest_term, 0, message)
+
+    def tick(self) -> None:
+        """Open the newest term, and release the messages that were held for too long."""
+        self._ticks += 1
+        self._open_term = self._newest_term = max(self._newest_term, self._replica.raft.term)
+        self._release()
+
+    def deliver(self, channel: bytes, text: bytes, to_shard: bool) -> None:
+        """Deliver a message at once."""
+        if to_shard:
+            self._pubsub.deliver_to_shard(channel, text)
+        else:
+            self._pubsub.deliver(channel, text)
+
+    def _has_notified(self, index: int) -> bool:
+        return index <= self._replica.applied_index or not self._replica.watches_changes
+
+    def _release(self) -> None:
+        while self._held:
+            term, _, index, tick, message = self._held[0]
+            if term > self._open_term:
+                return
+            if not self._has_notified(index) and self._ticks - tick < HOLD_TICKS_MAX:
+                if self._awaited_index <= self._replica.applied_index:
+                    self._awaited_index = index
+                    self._replica.call_when_applied(index, self._release)
+                return
+            heappop(self._held)
+            self._deliver(term, message)
+
+    def _deliver(self, term: int, message: PubSubMessage) -> None:
+        if term >= self._delivered_term and message.number > self._delivered.get(message.origin, 0):
+            self._delivered_term = term
+            self._delivered[message.origin] = message.number
+            self.deliver(message.channel, message.text, message.to_shard)

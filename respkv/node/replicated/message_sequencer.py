@@ -1,0 +1,186 @@
+"""Replicated mode: the leader puts all pub/sub messages into one order, without logging them.
+
+A follower sends a message to the leader, which sends it to every node. Each link keeps the order,
+so no node waits for any other than the leader. A publisher gets its reply only when its message has
+come back, so whatever it publishes next, through any node, is ordered later.
+"""
+
+import struct
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from respkv.cluster.view import ClusterView
+from respkv.consensus.raft import LEADER
+from respkv.node.node import Node
+from respkv.node.pubsub.broker import Publisher
+from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
+from respkv.replica.protocol.forward import SESSION_SEMANTICS
+from respkv.replica.replica import Replica
+
+# Between nodes, a channel has a prefix. Its first byte is one of these kinds.
+REQUEST: Final = b"r"  # to the leader; the last field is the sender's oldest pending message
+ORDERED: Final = b"o"  # from the leader; the last field is its commit index
+UNORDERED: Final = b"u"  # from a node that has waited too long for a leader, to all
+CHANNEL_MARK: Final = b"c"  # these two are the whole prefix before `SESSION_SEMANTICS`
+SHARD_MARK: Final = b"s"
+_PREFIX: Final = struct.Struct("<c?QQQQ")  # kind, to a shard channel, origin, number, term, ...
+
+RESEND_TICKS: Final = 5
+WAIT_TICKS_MAX: Final = 15  # long enough for an election at the default timeout
+
+
+class MessageSequencer:
+    """Sends this node's messages to the leader, and orders all messages while this node leads.
+
+    Messages are *pending* until the leader has ordered them, and are sent again to each new leader.
+    If none answers, they go directly to all nodes until one does: pub/sub needs no quorum.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        view: ClusterView,
+        replica: Replica,
+        send: Callable[[bytes, bytes, int], None],
+        starts: int,
+    ) -> None:
+        """`send` takes a channel, a message, and a node or 0 for all peers."""
+        self._config = node.config
+        self._clock = node.runtime
+        self._view = view
+        self._raft = replica.raft
+        self._send = send
+        self._inbox = MessageInbox(node.pubsub, replica)
+        self._number = starts << 40  # above every number of earlier runs
+        self._pending: deque[tuple[PubSubMessage, Publisher | None]] = deque()
+        self._pending_bytes = 0
+        self._pending_bytes_max: int = node.config["cluster-peer-queue-bytes"]
+        self._leader = (0, 0)  # the node and term that the pending messages were sent to
+        self._waited_ticks = 0  # without a leader, or without its answer
+        # Without a tick by then, this node has stalled, and may have missed an election.
+        self._stalled_at_ms = 0
+        self._is_prompt = False  # whether the last tick came in time
+        self._accepted: dict[int, int] = {}  # as the leader: the last number of each origin
+
+    def publish(
+        self, channel: bytes, text: bytes, to_shard: bool, publisher: Publisher | None
+    ) -> None:
+        """Publish a message on all nodes; the publisher's output waits until it is ordered."""
+        if self._view.semantics < SESSION_SEMANTICS:
+            self._send((SHARD_MARK if to_shard else CHANNEL_MARK) + channel, text, 0)
+            self._inbox.deliver(channel, text, to_shard)
+            return
+        self._number += 1
+        message = PubSubMessage(self._view.own_number, self._number, to_shard, channel, text)
+        self._follow_leader()
+        if not self._pending and self._leads():
+            self._order(message)
+            return
+        is_full = self._pending_bytes > self._pending_bytes_max
+        self._pending.append((message, publisher))
+        self._pending_bytes += _size_of(message)
+        if publisher is not None:
+            publisher.awaited_message = message.number
+        if is_full or self._waited_ticks >= WAIT_TICKS_MAX:
+            self._send_unordered()
+        else:
+            self._request(message)
+
+    def receive(self, prefixed: bytes, text: bytes) -> None:
+        """Handle a message from a peer."""
+        kind = prefixed[:1]
+        if kind in (CHANNEL_MARK, SHARD_MARK):
+            self._inbox.deliver(prefixed[1:], text, kind == SHARD_MARK)
+            return
+        _, to_shard, origin, number, term, last = _PREFIX.unpack_from(prefixed)
+        message = PubSubMessage(origin, number, to_shard, prefixed[_PREFIX.size :], text)
+        if kind == REQUEST:
+            accepted = self._accepted.get(origin, 0)
+            # After a gap the origin sends all its pending messages again.
+            if term == self._raft.term and self._leads() and number <= max(accepted + 1, last):
+                self._accepted[origin] = max(accepted, number)
+                self._order(message)
+        elif kind == UNORDERED:
+            if self._leads():
+                self._order(message)  # which shows the origin that there is a leader again
+            else:
+                self._inbox.add_unordered(message)
+        elif origin != self._view.own_number:
+            self._inbox.add(term, last, message)
+        elif term >= self._raft.term:  # otherwise the next leader gets it
+            self._waited_ticks = 0
+            while self._pending and self._pending[0][0].number <= number:
+                self._inbox.add(term, last, self._pop_pending())
+
+    def tick(self) -> None:
+        """Send pending messages again, or give up on the leader."""
+        timeout_ms: int = self._config["cluster-election-timeout-ms"]
+        now_ms = self._clock.monotonic_ms()
+        self._is_prompt, self._stalled_at_ms = now_ms < self._stalled_at_ms, now_ms + timeout_ms
+        self._inbox.tick()
+        self._follow_leader()
+        if self._leads():
+            self._waited_ticks = 0
+            self._submit_pending()
+        elif self._pending or not self._raft.leader_id:
+            self._waited_ticks += 1
+            if self._waited_ticks >= WAIT_TICKS_MAX:
+                self._send_unordered()
+            elif self._waited_ticks % RESEND_TICKS == 0:
+                self._submit_pending()
+
+    def _leads(self) -> bool:
+        """Return whether this node orders messages. After a stall it first reads its peers' news."""
+        return (
+            self._raft.role == LEADER
+            and self._is_prompt
+            and self._clock.monotonic_ms() < self._stalled_at_ms
+        )
+
+    def _follow_leader(self) -> None:
+        leader = self._raft.leader_id, self._raft.term
+        if leader != self._leader:
+            self._leader = leader
+            if self._raft.leader_id:
+                self._waited_ticks = 0
+                self._submit_pending()
+
+    def _submit_pending(self) -> None:
+        if self._leads():
+            while self._pending:
+                self._order(self._pop_pending())
+        for message, _ in self._pending:
+            self._request(message)
+
+    def _pop_pending(self) -> PubSubMessage:
+        message, publisher = self._pending.popleft()
+        self._pending_bytes -= _size_of(message)
+        if publisher is not None:
+            publisher.release_output(message.number)
+        return message
+
+    def _request(self, message: PubSubMessage) -> None:
+        leader = self._raft.leader_id
+        if leader not in (0, self._view.own_number):
+            self._transmit(REQUEST, message, self._pending[0][0].number, leader)
+
+    def _order(self, message: PubSubMessage) -> None:
+        self._transmit(ORDERED, message, self._raft.commit_index, 0)
+        self._inbox.add(self._raft.term, self._raft.commit_index, message)
+
+    def _send_unordered(self) -> None:
+        while self._pending:
+            message = self._pop_pending()
+            self._transmit(UNORDERED, message, 0, 0)
+            self._inbox.add_unordered(message)
+
+    def _transmit(self, kind: bytes, message: PubSubMessage, last: int, recipient: int) -> None:
+        prefix = _PREFIX.pack(
+            kind, message.to_shard, message.origin, message.number, self._raft.term, last
+        )
+        self._send(prefix + message.channel, message.text, recipient)
+
+
+def _size_of(message: PubSubMessage) -> int:
+    return _PREFIX.size + len(message.channel) + len(message.text)
