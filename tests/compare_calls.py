@@ -10,6 +10,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -175,7 +176,9 @@ def sessions(one: Server, other: Server) -> Compared:
 def node_scripts(one: Path, other: Path) -> Compared:
     """Replay the scripts for the node's own commands."""
     for number, script in enumerate(SCRIPTS):
-        played = [play(path, script, 2 + number % 2) for path in (one, other)]
+        played = [
+            play(partial(RawConnection, path), script, 2 + number % 2) for path in (one, other)
+        ]
         for (line, reply), (_, others) in zip(*played, strict=True):
             yield split(line.partition("> ")[2]), reply, others
 

@@ -16,14 +16,14 @@ from respkv.keyspace.debug_digest import dataset_digest, shown
 from respkv.keyspace.types.values import Value
 from tests.commands.comparison import EXAMPLES, comparable, shared
 from tests.commands.generated_calls import COMMANDS, CallGenerator
-from tests.commands.reference import Argv, Ours, Reference
+from tests.commands.reference import Argv, Ours, Reference, Server
 from tests.harness.long_threshold import lowered_threshold
 
 # These give deadlines that depend on timing
 SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
 
 
-def _is_deterministic(argv: Argv) -> bool:
+def is_deterministic(argv: Argv) -> bool:
     """Return whether the outcome in Redis depends on neither time nor hash order."""
     name, words = argv[0], {word.upper() for word in argv}
     if name.endswith((b"EXPIRE", b"SETEX")) or {b"EX", b"PX", b"BLOCK", b"IDLE"} & words:
@@ -38,7 +38,7 @@ def _asks_for_encoding(argv: Argv) -> bool:
     return b"ENCODING" in argv
 
 
-def redis_reply(server: Reference, argv: Argv, resp: int, command: Command | None) -> bytes:
+def redis_reply(server: Server, argv: Argv, resp: int, command: Command | None) -> bytes:
     """Return the reply of Redis; a blocking command runs in a transaction, so it cannot block."""
     if command is None or not command.flags & BLOCKING:
         return server.call(argv, resp)
@@ -56,7 +56,7 @@ def test_calls_of_a_command(reference: Reference, command: Command, seed: int, r
     calls = [generator.generate(command) for _ in range(12)]
     with lowered_threshold(seed % 2 == 1):
         check(
-            reference, generator.setup(), [argv for argv in calls if _is_deterministic(argv)], resp
+            reference, generator.setup(), [argv for argv in calls if is_deterministic(argv)], resp
         )
 
 
@@ -68,7 +68,7 @@ def test_calls_of_any_command(
     generator = CallGenerator(SeededRng(seed))
     calls = [generator.generate_any() for _ in range(40)]
     deterministic = [
-        argv for argv in calls if _is_deterministic(argv) and not _asks_for_encoding(argv)
+        argv for argv in calls if is_deterministic(argv) and not _asks_for_encoding(argv)
     ]
     with lowered_threshold(incrementally):
         check(reference, generator.setup(), deterministic, resp)

@@ -2,7 +2,8 @@
 
 import contextlib
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import hiredis
@@ -37,7 +38,7 @@ def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> I
     reference.close()
 
 
-def play(path: Path, script: str, resp: int) -> list[tuple[str, bytes]]:
+def play(open_one: Callable[[], RawConnection], script: str, resp: int) -> list[tuple[str, bytes]]:
     """Run each `connection> command` line and return the replies; lines with # are comments.
 
     PUSHES returns the messages pushed to the connection. $ID is the id of the first connection, and
@@ -48,7 +49,7 @@ def play(path: Path, script: str, resp: int) -> list[tuple[str, bytes]]:
         connections: dict[str, RawConnection] = {}
 
         def connect(name: str) -> RawConnection:
-            connection = connections[name] = RawConnection(path)
+            connection = connections[name] = open_one()
             stack.callback(connection.close)
             if resp == 3:
                 connection.call([b"HELLO", b"3"])
@@ -78,7 +79,7 @@ def play(path: Path, script: str, resp: int) -> list[tuple[str, bytes]]:
 
 
 def compare(sockets: Sockets, script: str, resp: int) -> None:
-    reference, ours = sockets
+    reference, ours = [partial(RawConnection, path) for path in sockets]
     assert play(ours, script, resp) == play(reference, script, resp)
 
 

@@ -153,8 +153,9 @@ def _quicklist(session: Connection, argv: Argv) -> Reply:
 
 
 def _digest(session: Connection, argv: Argv) -> Reply:
-    """Return the digest of the partitions that this node leads; in standalone mode, of all data."""
-    keyspaces = [replica.keyspace for replica in session.node.replicas() if replica.leads]
+    """Return the digest of all data; in cluster mode, of the partitions that this node leads."""
+    replicas = session.node.replicas()
+    keyspaces = [each.keyspace for each in replicas if each.leads or each.forwards_writes]
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         return [

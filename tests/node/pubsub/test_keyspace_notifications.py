@@ -1,6 +1,7 @@
 """Keyspace notifications match redis-server 7.0.15, for every command that changes a key."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -26,9 +27,9 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     reference.close()
 
 
-def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
+def events(connect: Callable[[], RawConnection], classes: str) -> list[tuple[str, list[bytes]]]:
     """Return the notifications that a subscriber to everything receives for each command."""
-    listener, sender = RawConnection(path), RawConnection(path)
+    listener, sender = connect(), connect()
     assert (
         sender.call([b"CONFIG", b"SET", b"notify-keyspace-events", classes.encode()]) == b"+OK\r\n"
     )
@@ -50,7 +51,7 @@ def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
 
 @pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
 def test_each_command_notifies_as_in_redis(pair: list[Path], classes: str) -> None:
-    reference, ours = [events(path, classes) for path in pair]
+    reference, ours = [events(partial(RawConnection, path), classes) for path in pair]
     assert ours == reference
 
 

@@ -1,0 +1,1 @@
+"""The comparison with redis-server, through the nodes of a replicated group."""

@@ -1,0 +1,106 @@
+"""The part of the comparison that CI runs through a replicated group.
+
+`python -m pytest tests/commands --replicated` runs these tests in full, and every other test of
+`tests/commands` that uses a server.
+"""
+
+import re
+from collections.abc import Iterator
+from contextlib import closing
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from respkv.clock import SeededRng
+from respkv.commands.table import TABLE
+from tests.commands.comparison import comparable
+from tests.commands.generated_calls import COMMANDS as GENERATED
+from tests.commands.generated_calls import CallGenerator
+from tests.commands.recorded import COMMANDS, SESSIONS, Case
+from tests.commands.reference import Argv, Reference, Server
+from tests.commands.replicated.differences import ADJUSTED, LEFT_OUT, ON_ONE_NODE
+from tests.commands.replicated.group import Group
+from tests.commands.test_every_command import is_deterministic, redis_reply
+from tests.node.pubsub.test_keyspace_notifications import events
+from tests.node.test_against_redis import SCRIPTS, play
+
+pytestmark = pytest.mark.reference  # all in one tier, so that the nodes start once
+
+KEY = attrgetter("key")
+MANUAL = Path(__file__).parents[3] / "docs" / "replicated.md"
+
+
+def sample(items: list[Any], step: int) -> list[object]:
+    """Return parameters of which only one in `step` runs without `--replicated`."""
+    return [
+        pytest.param(item, marks=pytest.mark.in_full if number % step else ())
+        for number, item in enumerate(items)
+    ]
+
+
+class BehindScript(Server):
+    """Sends a script ahead of each command, so that the leader computes the replies to writes."""
+
+    def __init__(self, group: Group) -> None:
+        self._connections = {resp: group.connect(resp) for resp in (2, 3)}
+
+    def call(self, argv: Argv, resp: int = 2) -> bytes:
+        return self._connections[resp].call_all([[b"EVAL", b"return 0", b"0"], argv])[1]
+
+
+@pytest.fixture(scope="module")
+def own_reference(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[Reference]:
+    """A redis-server whose users and options no other test sees."""
+    with closing(Reference(tmp_path_factory.mktemp("redis"))) as reference:
+        for _ in range(20):  # so that client ids differ from other numbers in replies
+            reference.connect().close()
+        yield reference
+
+
+@pytest.mark.parametrize("case", sample(SESSIONS, 2), ids=KEY)
+def test_sessions(case: Case, group: Group) -> None:
+    assert case.differences(group) == []
+
+
+@pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.split("\n")[0].strip("# "))
+@pytest.mark.parametrize("resp", [pytest.param(2, marks=pytest.mark.in_full), 3])
+def test_client_and_acl_commands(
+    script: str, resp: int, own_reference: Reference, group: Group
+) -> None:
+    assert play(group.connect, script, resp) == play(own_reference.connect, script, resp)
+
+
+@pytest.mark.in_full
+def test_keyspace_notifications(reference: Reference, group: Group) -> None:
+    assert events(group.connect, "KEAn") == events(reference.connect, "KEAn")
+
+
+@pytest.mark.parametrize("case", sample(COMMANDS, 15), ids=KEY)
+def test_commands_behind_a_script(case: Case, group: Group) -> None:
+    with closing(BehindScript(group)) as server:
+        assert case.differences(server) == []
+
+
+@pytest.mark.parametrize("number", sample(list(range(0, len(GENERATED), 4)), 10))
+def test_generated_calls(number: int, reference: Reference, group: Group) -> None:
+    generator, resp = CallGenerator(SeededRng(number)), 2 + number // 4 % 2
+    calls = [generator.generate(each) for each in GENERATED[number : number + 4] * 12]
+    for argv in generator.setup() + [argv for argv in calls if is_deterministic(argv)]:
+        if b"ENCODING" not in argv:
+            replies = [
+                redis_reply(each, argv, resp, TABLE.get(argv[0])) for each in (group, reference)
+            ]
+            assert comparable(argv, replies[0], resp) == comparable(argv, replies[1], resp), argv
+    assert group.call_each([b"DBSIZE"]) == [reference.call([b"DBSIZE"])] * 3
+    assert group.call_each([b"DEBUG", b"DIGEST"]) == [reference.call([b"DEBUG", b"DIGEST"])] * 3
+
+
+def test_the_manual_lists_every_accepted_difference() -> None:
+    table = MANUAL.read_text().partition("## Command behaviour")[2]
+    listed = " ".join(re.findall(r"^\| ([^|]+) \|", table, re.MULTILINE))
+    accepted = {*ADJUSTED, *ON_ONE_NODE.values(), *LEFT_OUT.values()}
+    assert {row for row in accepted if not re.search(rf"\b{row}\b", listed)} == set()
