@@ -223,9 +223,9 @@ class ClusterCoordinator:
     def _member(self, number: int) -> Member:
         return self.membership.at_current_address(self.topology.members[number].member)
 
-    def _publish(self, channel: bytes, message: bytes) -> None:
-        """Send a pub/sub message to all reachable peers."""
-        self.network.publish(channel, message)
+    def _publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+        """Send a pub/sub message to one peer or, by default, to all reachable ones."""
+        self.network.publish(channel, message, recipient)
         self.node.runtime.request_end_of_turn()
 
     def _introduction(self) -> bytes:
@@ -468,7 +468,7 @@ class ClusterCoordinator:
         self._broadcaster = Broadcaster(
             node, partitions, calls, self._publish, self.membership.starts
         )
-        self.network.on_publication = self._broadcaster.handle_publication
+        self.network.on_publication = self._broadcaster.sequencer.receive
         self._failover = ManualFailover(partitions)
         return partitions.replicas[0]
 
