@@ -6,14 +6,23 @@ local floor, frexp, huge, ldexp = math.floor, math.frexp, math.huge, math.ldexp
 
 local binary = {}
 
+-- Returns the bytes of two unsigned 32-bit words.
+local function two_words(top, rest)
+  local a, b, c, d, e, f = top % 2 ^ 24, top % 2 ^ 16, top % 256, rest % 2 ^ 24, rest % 2 ^ 16, rest % 256
+  return char(
+    (top - a) / 2 ^ 24, (a - b) / 2 ^ 16, (b - c) / 256, c, (rest - d) / 2 ^ 24, (d - e) / 2 ^ 16, (e - f) / 256, f
+  )
+end
+
 -- Returns an integer's low `size` bytes, at most 8; negative integers in two's complement.
 function binary.integer(number, size)
   local rest = number % 2 ^ 32
+  if size > 4 then
+    local bytes = two_words((number - rest) / 2 ^ 32 % 2 ^ 32, rest)
+    return size == 8 and bytes or sub(bytes, 9 - size)
+  end
   local low, middle, high = rest % 256, rest % 2 ^ 16, rest % 2 ^ 24
   local bytes = char((rest - high) / 2 ^ 24, (high - middle) / 2 ^ 16, (middle - low) / 256, low)
-  if size > 4 then
-    return binary.integer(floor(number / 2 ^ 32), size - 4) .. bytes
-  end
   return size == 4 and bytes or sub(bytes, 5 - size)
 end
 
@@ -81,41 +90,56 @@ local function pack(number, size, exponent_bits, fraction_bits)
     return binary.integer(sign * 2 ^ 31 + exponent * 2 ^ 23 + fraction, 4)
   end
   local top = sign * 2 ^ 31 + exponent * 2 ^ 20 + floor(fraction / 2 ^ 32)
-  return binary.integer(top, 4) .. binary.integer(fraction % 2 ^ 32, 4)
+  return two_words(top, fraction % 2 ^ 32)
 end
 
+-- `float` and `double` first try the numbers that need no rounding and have an ordinary exponent.
+
 function binary.float(number)
+  local part, power = frexp(number)
+  local digits = (number < 0 and -part or part) * 2 ^ 24
+  if digits > 0 and digits % 1 == 0 and power > -126 and power < 128 then
+    return binary.integer((number < 0 and 2 ^ 31 or 0) + (power + 125) * 2 ^ 23 + digits, 4)
+  end
   return pack(number, 4, 8, 23)
 end
 
 function binary.double(number)
+  local part, power = frexp(number)
+  local digits = (number < 0 and -part or part) * 2 ^ 53
+  if digits > 0 and digits < huge and power > -1022 then
+    local rest = digits % 2 ^ 32
+    return two_words((number < 0 and 2 ^ 31 or 0) + (power + 1021) * 2 ^ 20 + (digits - rest) / 2 ^ 32, rest)
+  end
   return pack(number, 8, 11, 52)
 end
 
-local function unpack(top, fraction, exponent_bits, fraction_bits)
-  local sign = top >= 2 ^ exponent_bits and -1 or 1
-  local exponent = top % 2 ^ exponent_bits
-  if exponent == 2 ^ exponent_bits - 1 then
+-- `top` has the bits of the sign and the exponent; `exponents` and `fractions` count the possible values.
+local function unpack(top, fraction, exponents, fractions)
+  local sign = top >= exponents and -1 or 1
+  local exponent = top % exponents
+  if exponent == exponents - 1 then
     if fraction == 0 then
       return sign * huge
     end
     return sign < 0 and 0 / 0 or -(0 / 0) -- the CPU produces a negative NaN for 0 / 0
+  elseif exponent == 0 then
+    return sign * ldexp(fraction / fractions, 2 - exponents / 2)
   end
-  local bias = 2 ^ (exponent_bits - 1) - 1
-  if exponent == 0 then
-    return sign * ldexp(fraction, 1 - bias - fraction_bits)
-  end
-  return sign * ldexp(1 + fraction / 2 ^ fraction_bits, exponent - bias)
+  return sign * ldexp(1 + fraction / fractions, exponent + 1 - exponents / 2)
 end
 
 function binary.to_float(bytes)
-  local bits = binary.to_integer(bytes)
-  return unpack(floor(bits / 2 ^ 23), bits % 2 ^ 23, 8, 23)
+  local a, b, c, d = byte(bytes, 1, 4)
+  local high = b % 128
+  return unpack(a * 2 + (b - high) / 128, (high * 256 + c) * 256 + d, 2 ^ 8, 2 ^ 23)
 end
 
 function binary.to_double(bytes)
-  local top, rest = binary.to_integer(sub(bytes, 1, 4)), binary.to_integer(sub(bytes, 5))
-  return unpack(floor(top / 2 ^ 20), top % 2 ^ 20 * 2 ^ 32 + rest, 11, 52)
+  local a, b, c, d, e, f, g, h = byte(bytes, 1, 8)
+  local high = b % 16
+  local fraction = (((((high * 256 + c) * 256 + d) * 256 + e) * 256 + f) * 256 + g) * 256 + h
+  return unpack(a * 16 + (b - high) / 16, fraction, 2 ^ 11, 2 ^ 52)
 end
 
 binary.reversed = reverse

@@ -22,11 +22,15 @@ local BOTH = setmetatable({}, {__index = function(rows, one)
   return row
 end})
 
+local HEX = {} -- two digits, by byte
+for code = 0, 255 do
+  HEX[code] = format("%02x", code)
+end
+
 local POWERS, MODULI = {}, {} -- 2 ^ count by a shift's count, and by the mask of that many low bits
 for count = 0, 31 do
   POWERS[count], MODULI[2 ^ count - 1] = 2 ^ count, 2 ^ count
 end
-MODULI[WORD - 1] = WORD
 
 -- Returns the 32 bits of argument `place`.
 local function bits_of(name, place, value, given)
@@ -38,62 +42,81 @@ local function bits_of(name, place, value, given)
   elseif number > -2 ^ 51 and number < 2 ^ 51 then
     number = number + ROUNDING - ROUNDING
   end
-  return number % WORD
+  return floor(number) % WORD
 end
 
 local function signed(bits)
   return bits >= 2 ^ 31 and bits - WORD or bits
 end
 
-local function both(one, other)
-  local first, second = one % 256, other % 256
-  local common = BOTH[first][second]
-  one, other = (one - first) / 256, (other - second) / 256
-  first, second = one % 256, other % 256
-  common = common + BOTH[first][second] * 256
-  one, other = (one - first) / 256, (other - second) / 256
-  first, second = one % 256, other % 256
-  return common + BOTH[first][second] * 2 ^ 16 + BOTH[(one - first) / 256][(other - second) / 256] * 2 ^ 24
-end
-
--- Each function first tries its usual arguments, integers, with as few calls as it can: a call costs as
--- much as the whole function does in Redis.
+-- Each function first tries its usual arguments, integers, with as few calls as it can: two calls cost as much as
+-- the whole function does in Redis.
 
 -- AND, OR and XOR are each `sums` times the sum of two words, plus `commons` times their common bits.
 local function fold(name, sums, commons)
-  return function(...)
+  local function folded(...)
     local one, other = ...
-    local given, bits = select("#", ...), nil
-    local modulus = MODULI[other]
-    if given == 2 and type(one) == "number" and one % 1 == 0
-      and (modulus or type(other) == "number" and other % 1 == 0) then
+    if select("#", ...) == 2 and type(one) == "number" and one % 1 == 0 then
+      local modulus = MODULI[other]
       if modulus and sums == 0 then
-        bits = one % modulus
-      else
-        one, other = one % WORD, other % WORD
-        bits = sums * (one + other) + commons * both(one, other)
-      end
-    else
-      bits = bits_of(name, 1, one, given)
-      for place = 2, given do
-        other = bits_of(name, place, (select(place, ...)), given)
-        bits = sums * (bits + other) + commons * both(bits, other)
+        return one % modulus
+      elseif type(other) == "number" and other % 1 == 0 then
+        local rows, one_8, other_8, one_16, other_16 = BOTH, one % 256, other % 256, one % 2 ^ 16, other % 2 ^ 16
+        local common = rows[one_8][other_8] + rows[(one_16 - one_8) / 256][(other_16 - other_8) / 256] * 256
+        one, other = one % 2 ^ 32, other % 2 ^ 32
+        if other ~= other_16 then
+          local one_24, other_24 = one % 2 ^ 24, other % 2 ^ 24
+          common = common + rows[(one_24 - one_16) / 2 ^ 16][(other_24 - other_16) / 2 ^ 16] * 2 ^ 16
+            + rows[(one - one_24) / 2 ^ 24][(other - other_24) / 2 ^ 24] * 2 ^ 24
+        end
+        local bits = sums * (one + other) + commons * common
+        return bits < 2 ^ 31 and bits or bits - 2 ^ 32
       end
     end
-    return bits >= 2 ^ 31 and bits - WORD or bits
+    local given = select("#", ...)
+    local bits = signed(bits_of(name, 1, one, given))
+    for place = 2, given do
+      bits = folded(bits, bits_of(name, place, (select(place, ...)), given))
+    end
+    return bits
   end
+  return folded
+end
+
+-- Returns the 32 bits of a shift's first argument, and 2 to the power of its second.
+local function shift_arguments(name, ...)
+  local value, count = ...
+  local power = POWERS[count]
+  if power and type(value) == "number" and value % 1 == 0 then
+    return value % WORD, power
+  end
+  local given = select("#", ...)
+  return bits_of(name, 1, value, given), 2 ^ (bits_of(name, 2, count, given) % 32)
+end
+
+local function lshift(...)
+  local value, count = ...
+  local power = POWERS[count]
+  if not (power and type(value) == "number" and value % 1 == 0) then
+    value, power = shift_arguments("lshift", ...)
+  end
+  value = value % 2 ^ 32 * power % 2 ^ 32
+  return value < 2 ^ 31 and value or value - 2 ^ 32
+end
+
+local function rshift(...)
+  local value, count = ...
+  local power = POWERS[count]
+  if not (power and type(value) == "number" and value % 1 == 0) then
+    value, power = shift_arguments("rshift", ...)
+  end
+  value = value % 2 ^ 32 / power
+  return value < 2 ^ 31 and value - value % 1 or value - 2 ^ 32
 end
 
 local function shift(name, operation)
   return function(...)
-    local value, count = ...
-    local power, bits = POWERS[count], nil
-    if power and type(value) == "number" and value % 1 == 0 then
-      bits = operation(value % WORD, power)
-    else
-      local given = select("#", ...)
-      bits = operation(bits_of(name, 1, value, given), 2 ^ (bits_of(name, 2, count, given) % 32))
-    end
+    local bits = operation(shift_arguments(name, ...))
     return bits >= 2 ^ 31 and bits - WORD or bits
   end
 end
@@ -126,12 +149,8 @@ return {
   band = fold("band", 0, 1),
   bor = fold("bor", 1, -1),
   bxor = fold("bxor", 1, -2),
-  lshift = shift("lshift", function(bits, power)
-    return bits * power % WORD
-  end),
-  rshift = shift("rshift", function(bits, power)
-    return (bits - bits % power) / power
-  end),
+  lshift = lshift,
+  rshift = rshift,
   arshift = shift("arshift", function(bits, power)
     return floor(signed(bits) / power) % WORD
   end),
@@ -142,7 +161,8 @@ return {
   tohex = function(...)
     local value, digits = ...
     if digits == nil and type(value) == "number" and value % 1 == 0 then
-      return format("%08x", value % WORD)
+      local low, middle, high = value % 256, value % 2 ^ 16, value % 2 ^ 24
+      return HEX[(value % 2 ^ 32 - high) / 2 ^ 24] .. HEX[(high - middle) / 2 ^ 16] .. HEX[(middle - low) / 256] .. HEX[low]
     end
     local given = select("#", ...)
     local bits = bits_of("tohex", 1, value, given)

@@ -157,7 +157,7 @@ guard.contents_of = contents_of
 
 for _, name in ipairs({
   "guard", "base", "bounded", "redis", "replies", "json", "json_decode", "message_pack", "struct", "bit",
-  "binary", "library",
+  "binary", "buffers", "library",
 }) do
   items.OWN[name] = true
 end

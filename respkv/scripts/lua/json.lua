@@ -1,18 +1,19 @@
 -- The `cjson` library: JSON encoding as in Redis, and its settings, which persist across scripts.
 
-local guard, load_decoder = ...
+local guard, load_decoder, buffers = ...
 
 local error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
   = error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
-local find, floor, format, gsub, huge, sub = string.find, math.floor, string.format, string.gsub, math.huge, string.sub
-local byte, concat = string.byte, table.concat
+local find, format, gsub, huge, sub = string.find, string.format, string.gsub, math.huge, string.sub
+local borrow, join = buffers.borrow, buffers.join
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
 local contents_of, pcall = guard.contents_of, pcall
 
 local INT_MAX = 2 ^ 31 - 1
 local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Redis' stack
 local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
-local PIECE = 32768 -- string bytes, or document parts, processed at once
+local PIECE = 32768 -- bytes of a string that are escaped at once
+local CACHED_BELOW = 10000 -- the texts of smaller positive integers are kept once they are used
 
 local null = newproxy(true)
 getmetatable(null).__tostring = function()
@@ -31,42 +32,54 @@ local ESCAPES = setmetatable({
   return escapes[character]
 end})
 
+-- Appends a string of any length to `out`, which has `length` parts; returns its new length.
 local function put_text(out, length, text)
-  if #text <= PIECE then
-    local _, last = find(text, PLAIN)
-    out[length + 1] = '"'
-    out[length + 2] = last == #text and text or gsub(text, SPECIAL, ESCAPES)
-    out[length + 3] = '"'
-    return length + 3
+  length = length + 1
+  out[length] = '"'
+  for first = 1, #text, PIECE do
+    local piece = sub(text, first, first + PIECE - 1)
+    charge(#piece / 6)
+    local _, last = find(piece, PLAIN)
+    length = length + 1
+    out[length] = last == #piece and piece or gsub(piece, SPECIAL, ESCAPES)
   end
   out[length + 1] = '"'
-  for first = 1, #text, PIECE do
-    charge(5000)
-    length = length + 1
-    out[length + 1] = gsub(sub(text, first, first + PIECE - 1), SPECIAL, ESCAPES)
-  end
-  out[length + 2] = '"'
-  return length + 2
+  return length + 1
 end
 
--- Documents repeat their keys, so short ones are kept as they are encoded, with their colon.
+-- Documents repeat their keys, so short ones are kept as they are encoded: between a comma and a colon in
+-- `later_keys`, and between a brace and a colon in `first_keys`.
 local KEYS_MAX, KEY_BYTES_MAX = 500, 40
-local encoded_keys, keys_count = {}, 0
+local first_keys, later_keys, keys_count = {}, {}, 0
 
-local function encoded_key(key)
+local function encoded_key(key, is_first)
   if keys_count == KEYS_MAX then
-    encoded_keys, keys_count = {}, 0
+    first_keys, later_keys, keys_count = {}, {}, 0
   end
-  local encoded = '"' .. gsub(key, SPECIAL, ESCAPES) .. '":'
-  encoded_keys[key], keys_count = encoded, keys_count + 1
+  local _, last = find(key, PLAIN)
+  local encoded = (is_first and '{"' or ',"') .. (last == #key and key or gsub(key, SPECIAL, ESCAPES)) .. '":'
+  local keys = is_first and first_keys or later_keys
+  keys[key], keys_count = encoded, keys_count + 1
   return encoded
 end
 
 -- --- encoding -----------------------------------------------------------------------------------------
 
+-- Returns a table of the values whose text is known; one lookup in it also replaces the check of their type.
+local function new_literals()
+  return {[true] = "true", [false] = "false", [null] = "null"}
+end
+
 local function number_text(settings, number)
-  if number % 1 == 0 and number > 0 and number < settings.integers_below then
-    return format("%d", number) -- the same digits, in a third of the time
+  if number % 1 == 0 and number >= 0 and number < settings.integers_below then
+    if number == 0 then
+      return 1 / number > 0 and "0" or "-0"
+    end
+    local digits = format("%d", number) -- the same digits, in a third of the time
+    if number < CACHED_BELOW then
+      settings.literals[number] = digits
+    end
+    return digits
   elseif number ~= number or number == huge or number == -huge then
     if settings.writes_invalid == 0 then
       error("Cannot serialise number: must not be NaN or Inf", 0)
@@ -83,59 +96,59 @@ local function length_of(settings, value)
   local length, count = 0, 0
   for key in next, value do
     count = count + 1
-    if key ~= count and (type(key) ~= "number" or key < 1 or key % 1 ~= 0 or key == huge) then
-      return 0
-    elseif key > length then
-      length = key
+    if key ~= count then
+      if type(key) ~= "number" or key < 1 or key % 1 ~= 0 then
+        return 0
+      elseif key > length then
+        length = key
+      end
     end
   end
-  if settings.sparse_ratio > 0 and length > settings.sparse_safe and length > count * settings.sparse_ratio then
+  if length <= count then
+    return count, true
+  elseif settings.sparse_ratio > 0 and length > settings.sparse_safe and length > count * settings.sparse_ratio then
     if not settings.sparse_is_object then
       error("Cannot serialise table: excessively sparse array", 0)
     end
     return 0
   end
-  return length, length == count
+  return length, false
 end
 
--- `put_table` and `put` append to `out`, which has `length` parts, and return its new length.
+-- `put_table` and `put` append a value to `out`, which has `length` parts, and return its new length.
 local put_table
 
 local function put(settings, out, length, value, depth)
   local kind = type(value)
+  length = length + 1
   if kind == "string" then
-    if #value <= SHORT_MAX then
-      local _, last = find(value, PLAIN)
-      if last == #value then
-        out[length + 1] = '"' .. value .. '"'
-        return length + 1
-      end
+    if #value > SHORT_MAX then
+      return put_text(out, length - 1, value)
     end
-    return put_text(out, length, value)
+    local _, last = find(value, PLAIN)
+    out[length] = '"' .. (last == #value and value or gsub(value, SPECIAL, ESCAPES)) .. '"'
   elseif kind == "number" then
-    out[length + 1] = number_text(settings, value)
+    out[length] = number_text(settings, value)
   elseif kind == "table" then
-    return put_table(settings, out, length, value, depth + 1)
-  elseif kind == "boolean" then
-    out[length + 1] = value and "true" or "false"
-  elseif kind == "nil" or value == null then
-    out[length + 1] = "null"
+    return put_table(settings, out, length - 1, value, depth + 1)
   else
-    error("Cannot serialise " .. kind .. ": type not supported", 0)
+    out[length] = value == nil and "null" or settings.literals[value]
+      or error("Cannot serialise " .. kind .. ": type not supported", 0)
   end
-  return length + 1
+  return length
 end
 
-local function put_key(settings, out, length, key)
+local function put_key(settings, out, length, key, is_first)
   local kind = type(key)
   if kind == "number" then
-    out[length + 1] = '"' .. number_text(settings, key) .. '":'
+    out[length + 1] = (is_first and '{"' or ',"') .. number_text(settings, key) .. '":'
   elseif kind ~= "string" then
     error("Cannot serialise " .. kind .. ": table key must be a number or string", 0)
   elseif #key <= KEY_BYTES_MAX then
-    out[length + 1] = encoded_key(key)
+    out[length + 1] = encoded_key(key, is_first)
   else
-    length = put_text(out, length, key)
+    out[length + 1] = is_first and "{" or ","
+    length = put_text(out, length + 1, key)
     out[length + 1] = ":"
   end
   return length + 1
@@ -146,45 +159,52 @@ function put_table(settings, out, length, value, depth)
     error(format("Cannot serialise, excessive nesting (%d)", depth), 0)
   end
   value = contents_of[value] or value
-  local count, is_dense = 0, false
-  if not encoded_keys[(next(value))] then -- with a string key it is an object
-    count, is_dense = length_of(settings, value)
-  end
-  if count > 0 then
-    local before = "["
-    for position = 1, count do
-      out[length + 1], before = before, ","
-      length = put(settings, out, length + 1, is_dense and value[position] or rawget(value, position), depth)
-    end
-    out[length + 1] = "]"
+  local literals, first = settings.literals, next(value)
+  if first == nil then
+    out[length + 1] = "{}"
     return length + 1
   end
-  local before = "{"
-  for key, item in next, value do
-    out[length + 1], before = before, ","
-    local encoded = encoded_keys[key]
-    if encoded then
-      out[length + 2] = encoded
-      length = put(settings, out, length + 2, item, depth)
-    else
-      length = put(settings, out, put_key(settings, out, length + 1, key), item, depth)
+  local encoded = first_keys[first]
+  if not encoded then -- with a string key it is an object
+    local count, is_dense = length_of(settings, value)
+    if count > 0 then
+      length = length + 1
+      out[length] = "["
+      for position = 1, count do
+        local item = is_dense and value[position] or rawget(value, position)
+        local literal = literals[item]
+        if literal then
+          out[length + 1] = literal
+          length = length + 2
+        else
+          length = put(settings, out, length, item, depth) + 1
+        end
+        out[length] = ","
+      end
+      out[length] = "]"
+      return length
     end
   end
-  out[length + 1] = before == "{" and "{}" or "}"
+  for key, item in next, value do
+    if key ~= first then
+      encoded = later_keys[key]
+    end
+    if encoded then
+      length = length + 1
+      out[length] = encoded
+    else
+      length = put_key(settings, out, length, key, key == first)
+    end
+    local literal = literals[item]
+    if literal then
+      length = length + 1
+      out[length] = literal
+    else
+      length = put(settings, out, length, item, depth)
+    end
+  end
+  out[length + 1] = "}"
   return length + 1
-end
-
--- Joins a document's parts, which may be millions.
-local function joined(out, length)
-  if length <= PIECE then
-    return concat(out, "", 1, length)
-  end
-  local pieces = {}
-  for first = 1, length, PIECE do
-    charge(5000)
-    pieces[#pieces + 1] = concat(out, "", first, first + PIECE - 1 < length and first + PIECE - 1 or length)
-  end
-  return concat(pieces)
 end
 
 -- --- settings -----------------------------------------------------------------------------------------
@@ -255,6 +275,7 @@ local function settings_functions(settings)
     settings.precision = integer(name, value, settings.precision, 1, 14)
     settings.number_format = "%." .. settings.precision .. "g"
     settings.integers_below = settings.precision < 10 and 10 ^ settings.precision or INT_MAX
+    settings.literals = new_literals()
     return settings.precision
   end)
   define_choice("encode_keep_buffer", "keeps_buffer", OFF_ON)
@@ -270,7 +291,7 @@ local function new()
   local settings = {
     sparse_is_object = false, sparse_ratio = 2, sparse_safe = 10, encode_depth = 1000, decode_depth = 1000,
     precision = 14, number_format = "%.14g", keeps_buffer = 1, writes_invalid = 0, reads_invalid = 1,
-    integers_below = INT_MAX,
+    integers_below = INT_MAX, literals = new_literals(),
   }
   local library = settings_functions(settings)
 
@@ -283,15 +304,12 @@ local function new()
     if select("#", ...) ~= 1 then
       wrong(1, "encode", "expected 1 argument")
     end
-    local out = { -- with room for a small document: growing a table costs more than filling it
-      nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
-      nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
-    }
+    local out = borrow()
     local ok, length = pcall(put, settings, out, 0, (...), 0)
     if not ok then
       fail(length)
     end
-    return joined(out, length)
+    return join(out, length)
   end
 
   local decode = load_decoder(guard, settings, null, DEPTH_MAX)
@@ -304,10 +322,6 @@ local function new()
       text = tostring(text)
     elseif type(text) ~= "string" then
       wrong_type(1, "decode", "string", text)
-    end
-    local first, second = byte(text, 1, 2)
-    if second and (first == 0 or second == 0) then
-      complain("JSON parser does not support UTF-16 or UTF-32")
     end
     local ok, value = pcall(decode, text)
     if not ok then

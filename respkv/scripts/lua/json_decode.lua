@@ -2,36 +2,40 @@
 
 local guard, settings, null, DEPTH_MAX = ...
 
-local byte, char, find, format, lower, match, sub
-  = string.byte, string.char, string.find, string.format, string.lower, string.match, string.sub
-local concat, error, floor, tonumber, type = table.concat, error, math.floor, tonumber, type
+local byte, char, find, format, gsub, lower, match, rep, sub
+  = string.byte, string.char, string.find, string.format, string.gsub, string.lower, string.match, string.rep, string.sub
+local concat, error, floor, tonumber = table.concat, error, math.floor, tonumber
 local charge = guard.charge
 
 local PIECE = 32768 -- bytes that are searched at once
-local UNESCAPES = {
-  ['"'] = '"', ["\\"] = "\\", ["/"] = "/", b = "\b", f = "\f", n = "\n", r = "\r", t = "\t",
+local UNESCAPES = { -- by the byte after the backslash: " \ / b f n r t
+  [34] = '"', [92] = "\\", [47] = "/", [98] = "\b", [102] = "\f", [110] = "\n", [114] = "\r", [116] = "\t",
 }
+local SHORT_MAX = 128 -- bytes of a string whose escapes are replaced by one call
+local SIMPLE_ESCAPES = {} -- all but \u and \\, by their text
+for code, character in next, UNESCAPES do
+  SIMPLE_ESCAPES["\\" .. char(code)] = code ~= 92 and character or nil
+end
 local MARKS = {
   ["{"] = "T_OBJ_BEGIN", ["}"] = "T_OBJ_END", ["["] = "T_ARR_BEGIN", ["]"] = "T_ARR_END", [","] = "T_COMMA",
   [":"] = "T_COLON",
 }
 
--- Most tokens are read with the separator after them, by one call of Lua's matcher. Whatever these
--- patterns do not match is read again, token by token. Nothing interrupts the matcher, so they are not used
--- in a longer document than SHORT_MAX.
-local SHORT_MAX = 262144
-local KEY = '^ ?"([^"\\%z]*)": ?(.)' -- with the first character of its value
-local TEXT_MEMBER, NUMBER_MEMBER = '^"([^"\\%z]*)"([,}])', "^(%-?%d[%d.]*)([,}])"
-local TEXT_ELEMENT, NUMBER_ELEMENT = '^ ?"([^"\\%z]*)"([,%]])', "^ ?(%-?%d[%d.]*)([,%]])"
-local RUN = '^([^"\\%z]*)(["\\])(.?)' -- a string up to its end or an escape
-local MEMBERS = {['"'] = TEXT_MEMBER, ["-"] = NUMBER_MEMBER} -- by first character
-for digit = 0, 9 do
-  MEMBERS[digit .. ""] = NUMBER_MEMBER
+local WORDS, WORD_VALUES = {[116] = "true", [102] = "false", [110] = "null"}, {[116] = true, [102] = false, [110] = null}
+local STARTS_NUMBER = {[45] = true} -- these three are keyed by a token's first byte
+for code = 48, 57 do
+  STARTS_NUMBER[code] = true
 end
-local ELEMENTS = {string = TEXT_ELEMENT, number = NUMBER_ELEMENT} -- by the type of the element before
+
+-- Four elements of an array at once. No two neighbouring items match the same byte, so a mismatch takes linear time.
+local INTEGERS = "^" .. rep(" ?(%-?%d+),", 4) .. "()"
+local COMPACT_INTEGERS = "^" .. rep("(%d+),", 4) .. "()"
+local DECIMALS = "^" .. rep(" ?(%-?%d+%.%d+),", 4) .. "()"
 
 local text, at -- the input, and the current offset
-local uses_patterns
+local ending -- the offset of the first NUL byte, or the one after the input
+local special -- the offset of the next backslash, or `ending`; `read_text` advances it
+local depth_max, is_lenient -- from the settings
 
 -- Returns the offset of the next character of `class`, starting at `from`.
 local function seek(class, from)
@@ -91,60 +95,60 @@ local function unicode(place, wanted)
   return utf8(code), after
 end
 
-local function read_text(wanted)
-  local from = at + 1
-  local parts, count
-  while uses_patterns do
-    local _, last, run, found, escape = find(text, RUN, from)
-    if found == '"' then
-      at = last + 1 - #escape
-      if not parts then
-        return run
+local function next_special(from)
+  local place = find(text, "\\", from, true)
+  return place and place < ending and place or ending
+end
+
+-- Reads a short string that has only simple escapes, and otherwise returns nothing. `close` is its next quote.
+local function read_short_text(close)
+  while close and close - at <= SHORT_MAX and close < ending do
+    if byte(text, close - 1) ~= 92 then
+      local value, count = gsub(sub(text, at + 1, close - 1), "\\.", SIMPLE_ESCAPES)
+      if #value + count ~= close - at - 1 then -- each replacement saves one byte
+        return nil
       end
-      parts[count + 1] = run
-      return concat(parts)
-    elseif not UNESCAPES[escape] then
-      break
+      at, special = close + 1, next_special(close)
+      return value
     end
-    parts, count = parts or {nil, nil, nil, nil, nil, nil, nil, nil}, count or 0
-    parts[count + 1], parts[count + 2], count, from = run, UNESCAPES[escape], count + 2, last + 1
+    close = find(text, '"', close + 1, true)
   end
+end
+
+local function read_text(wanted)
+  local from, close = at + 1, at
+  local parts, count = {nil, nil, nil, nil, nil, nil, nil, nil}, 0
   while true do
-    local place = seek('["\\%z]', from)
-    local found = place and byte(text, place)
-    if not found or found == 0 then
-      wrong(wanted, "unexpected end of string", place or #text + 1)
-    elseif found == 34 then
-      at = place + 1
-      local last = sub(text, from, place - 1)
-      if not parts then
-        return last
-      end
-      parts[count + 1] = last
-      return concat(parts)
+    if close < from then
+      close = find(text, '"', from, true) or ending
     end
-    parts, count = parts or {}, count or 0
-    parts[count + 1] = sub(text, from, place - 1)
-    local escape = sub(text, place + 1, place + 1)
-    if escape == "u" then
-      parts[count + 2], from = unicode(place, wanted)
-    elseif UNESCAPES[escape] then
-      parts[count + 2], from = UNESCAPES[escape], place + 2
-    else
-      wrong(wanted, "invalid escape code", place)
+    if close < special then
+      at = close + 1
+      parts[count + 1] = sub(text, from, close - 1)
+      return concat(parts, "", 1, count + 1)
+    elseif special == ending then
+      wrong(wanted, "unexpected end of string", ending)
     end
+    parts[count + 1] = sub(text, from, special - 1)
     count = count + 2
+    local escape = byte(text, special + 1)
+    if escape == 117 then
+      parts[count], from = unicode(special, wanted)
+    else
+      parts[count], from = UNESCAPES[escape] or wrong(wanted, "invalid escape code", special), special + 2
+    end
+    special = next_special(from)
   end
 end
 
 -- Returns the number at `at` and the offset after it, if there is one.
 local function number_here()
   local _, last, digits, following = find(text, "^([+-]?%d+%.?%d*)([xXeE]?)", at)
-  if following == "" and settings.reads_invalid == 1 then
+  if following == "" and is_lenient then
     return tonumber(digits), last + 1
   elseif last then
     last = last - #following
-    if settings.reads_invalid == 0 and find(text, "^%+", at) or settings.reads_invalid == 0 and find(text, "^%-?0[xX%d]", at) then
+    if not is_lenient and (find(text, "^%+", at) or find(text, "^%-?0[xX%d]", at)) then
       return nil
     end
     local _, hex_last = find(text, "^[+-]?0[xX]%x+", at)
@@ -154,7 +158,7 @@ local function number_here()
     local _, exponent_last = find(text, "^[eE][+-]?%d+", last + 1)
     last = exponent_last or last
     return tonumber(sub(text, at, last)), last + 1
-  elseif settings.reads_invalid == 0 then
+  elseif not is_lenient then
     return nil
   end
   local sign, word = match(text, "^([+-]?)(%a%a%a)", at)
@@ -187,7 +191,7 @@ local function expected(wanted)
       name = "T_NULL"
     elseif number_here() then
       name = "T_NUMBER"
-    elseif find(character, settings.reads_invalid == 1 and "^[+-]" or "^[-%d]") then
+    elseif find(character, is_lenient and "^[+-]" or "^[-%d]") then
       name = "invalid number"
     else
       name = "invalid token"
@@ -195,8 +199,6 @@ local function expected(wanted)
   end
   wrong(wanted, name, place)
 end
-
-local read
 
 -- Skips a comma or the closing bracket; returns whether more elements follow.
 local function goes_on(last, wanted)
@@ -206,46 +208,6 @@ local function goes_on(last, wanted)
   end
   at = at + 1
   return found == 44
-end
-
-local function check_depth(depth)
-  if depth > settings.decode_depth or depth > DEPTH_MAX then
-    error(format("Found too many nested data structures (%d) at character %d", depth, at - 1), 0)
-  end
-end
-
-local function read_array(depth)
-  local list, count = {}, 0
-  at = at + 1
-  check_depth(depth)
-  if mark() == 93 then
-    at = at + 1
-    return list
-  end
-  local pattern = uses_patterns and TEXT_ELEMENT
-  while true do
-    count = count + 1
-    local _, last, value, after
-    if pattern then
-      _, last, value, after = find(text, pattern, at)
-      if last and pattern == NUMBER_ELEMENT then
-        value = tonumber(value)
-      end
-    end
-    if value then
-      list[count], at = value, last + 1
-      if after ~= "," then
-        return list
-      end
-    else
-      value = read(depth)
-      list[count] = value
-      if not goes_on(93, "comma or array end") then
-        return list
-      end
-      pattern = uses_patterns and ELEMENTS[type(value)]
-    end
-  end
 end
 
 local function read_key()
@@ -260,82 +222,160 @@ local function read_key()
   return key
 end
 
-local function read_object(depth)
-  local members = {}
-  at = at + 1
-  check_depth(depth)
-  if mark() == 125 then
-    at = at + 1
-    return members
+local read
+
+-- Appends the numbers after a comma at `from - 1` to an array, four at a time. Returns its length and the next offset.
+local function read_numbers(list, count, from, pattern)
+  local first, second, third, fourth, after = match(text, pattern, from)
+  while after do
+    list[count + 1] = first * 1 -- converts as `tonumber` does, in half the time
+    list[count + 2] = second * 1
+    list[count + 3] = third * 1
+    list[count + 4] = fourth * 1
+    count, from = count + 4, after
+    first, second, third, fourth, after = match(text, pattern, from)
+  end
+  return count, from
+end
+
+-- Returns the object or array that opens at `from` and closes with the byte `last`, and the offset after it.
+--
+-- The usual tokens are read in this loop, where `found` is the byte at `from`. For any other token it sets `at` and
+-- calls the functions above, which accept all white space and word the errors.
+local function read_table(from, last, depth)
+  if depth > depth_max then
+    error(format("Found too many nested data structures (%d) at character %d", depth, from), 0)
+  end
+  local text, byte, find, sub = text, byte, find, sub
+  local contents, key, is_object, tries_numbers = {}, 0, last == 125, last == 93
+  from = from + 1
+  local found, separator = byte(text, from), nil
+  if found ~= 34 then
+    at = from
+    found = mark()
+    from = at
+    if found == last then
+      return contents, from + 1
+    end
   end
   while true do
-    local _, last, key, first, value, after
-    if uses_patterns then
-      _, last, key, first = find(text, KEY, at)
+    if is_object then
+      local close = found == 34 and find(text, '"', from + 1, true)
+      separator = nil
+      if close and close < special then
+        separator, found = byte(text, close + 1, close + 2)
+      end
+      if separator == 58 then
+        key = sub(text, from + 1, close - 1)
+        from = close + 2
+      else
+        at = from
+        key = read_key()
+        from, found = at, byte(text, at)
+      end
+      if found == 32 then
+        from = from + 1
+        found = byte(text, from)
+      end
+    else
+      key = key + 1
     end
-    if key then
-      at = last
-      local pattern = MEMBERS[first]
-      if pattern then
-        _, last, value, after = find(text, pattern, last)
-        if last and pattern == NUMBER_MEMBER then
-          value = tonumber(value)
+
+    local value
+    if found == 34 then
+      local close = find(text, '"', from + 1, true)
+      if close and close < special then
+        value = sub(text, from + 1, close - 1)
+        from = close + 1
+      else
+        at = from
+        value = byte(text, special + 1) ~= 117 and read_short_text(close) or read_text("value")
+        from = at
+      end
+      separator, found = byte(text, from, from + 1)
+    elseif STARTS_NUMBER[found] and is_lenient then
+      local digits = match(text, "^%-?%d+%.?%d*", from)
+      if digits then
+        local after = from + #digits
+        separator, found = byte(text, after, after + 1)
+        if separator == 44 or separator == last then
+          value, from = digits * 1, after
         end
       end
+    elseif found == 123 or found == 91 then
+      value, from = read_table(from, found + 2, depth + 1)
+      separator, found = byte(text, from, from + 1)
     else
-      key = read_key()
+      local word = WORDS[found]
+      if word and sub(text, from, from + #word - 1) == word then
+        value, from = WORD_VALUES[found], from + #word
+        separator, found = byte(text, from, from + 1)
+      end
     end
-    if value then
-      members[key], at = value, last + 1
-      if after ~= "," then
-        return members
+    if value == nil then
+      at = from
+      value = read(depth)
+      from = at
+      separator, found = byte(text, from, from + 1)
+    end
+    contents[key] = value
+
+    if separator == 44 then
+      from = from + 1
+      if found == 32 then
+        from = from + 1
+        found = byte(text, from)
       end
+      if tries_numbers and STARTS_NUMBER[found] and is_lenient then
+        tries_numbers = false
+        key, from = read_numbers(contents, key, from, COMPACT_INTEGERS)
+        key, from = read_numbers(contents, key, from, find(text, "^%-?%d+%.", from) and DECIMALS or INTEGERS)
+        found = byte(text, from)
+      end
+    elseif separator == last then
+      return contents, from + 1
     else
-      members[key] = read(depth)
-      if not goes_on(125, "comma or object end") then
-        return members
+      at = from
+      if not goes_on(last, is_object and "comma or object end" or "comma or array end") then
+        return contents, at
       end
+      from, found = at, byte(text, at)
     end
   end
 end
 
 function read(depth)
   local found = mark()
-  if found == 34 then
+  local word, value, after = WORDS[found], nil, nil
+  if found == 123 or found == 91 then
+    value, after = read_table(at, found + 2, depth + 1) -- the closing bracket's code is two higher
+  elseif found == 34 then
     return read_text("value")
-  elseif found == 123 then
-    return read_object(depth + 1)
-  elseif found == 91 then
-    return read_array(depth + 1)
-  elseif found == 116 and find(text, "^true", at) then
-    at = at + 4
-    return true
-  elseif found == 102 and find(text, "^false", at) then
-    at = at + 5
-    return false
-  elseif found == 110 and find(text, "^null", at) then
-    at = at + 4
-    return null
+  elseif word and sub(text, at, at + #word - 1) == word then
+    value, after = WORD_VALUES[found], at + #word
+  elseif found then
+    value, after = number_here()
   end
-  local number, after
-  if found then
-    number, after = number_here()
-  end
-  if not number then
+  if value == nil then
     expected("value")
   end
   at = after
-  return number
+  return value
 end
 
 return function(document)
   text, at = document, 1
-  uses_patterns = #document <= SHORT_MAX and settings.reads_invalid == 1
-  if #document > 1000 then
+  ending = find(document, "\0", 1, true) or #document + 1
+  if ending <= 2 and #document >= 2 then
+    error("JSON parser does not support UTF-16 or UTF-32", 0)
+  elseif #document > 1000 then
     charge(#document / 4)
   end
+  special = next_special(1)
+  depth_max = settings.decode_depth < DEPTH_MAX and settings.decode_depth or DEPTH_MAX
+  is_lenient = settings.reads_invalid == 1
   local value = read(0)
-  if mark() then
+  if at < ending and mark() then
     expected("the end")
   end
   text = nil

@@ -20,7 +20,7 @@ local SPECIALS = "[%^%$%*%+%?%.%(%[%%%-]"
 local SHORT_MAX = 512 -- bytes of such a text or pattern
 local NOTED_MAX = 1000 -- costs in all tables
 local UNCHARGED = 100 -- a cost that is about that of the call itself
-local find_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, 0
+local find_costs, plain_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, {}, 0
 
 local STARTS = {} -- the positions in a short text
 for start = 1, SHORT_MAX do
@@ -34,7 +34,7 @@ local function note(costs, pattern, text, cost)
       costs[pattern][#text], noted = cost, noted + 1
     end
     if noted > NOTED_MAX then
-      find_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, 0
+      find_costs, plain_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, {}, 0
     end
   end
 end
@@ -86,13 +86,15 @@ local library = {}
 
 function library.find(...)
   local text, pattern, init, plain = ...
-  local costs = find_costs[pattern]
-  local cost = costs and type(text) == "string" and costs[#text]
-  if cost and (init == nil or STARTS[init]) then
-    if cost > UNCHARGED then
-      charge(cost)
+  local costs = (plain and plain_costs or find_costs)[pattern]
+  if costs and type(text) == "string" then
+    local cost = costs[#text]
+    if cost and (init == nil or init == 1 or STARTS[init]) then
+      if cost > UNCHARGED then
+        charge(cost)
+      end
+      return find(...)
     end
-    return find(text, pattern, init, plain)
   end
   text, pattern = text_of(text), text_of(pattern)
   local from = text and pattern and start_of(init, #text)
@@ -100,8 +102,8 @@ function library.find(...)
     refuse(find, ...)
   end
   local is_literal = #pattern <= SHORT_MAX and not find(pattern, SPECIALS)
-  if is_literal then
-    note(find_costs, pattern, text, #text * #pattern / 16)
+  if is_literal or plain then
+    note(plain and plain_costs or find_costs, pattern, text, #text * #pattern / 16)
   end
   if is_literal or plain or not find(match(pattern, "^%Z*"), SPECIALS) then
     return search_plain(text, pattern, from)
@@ -266,7 +268,8 @@ end
 -- As `replace` with a function or a table, for an unanchored pattern with at most one capture that Lua's own
 -- matcher may search. Lua's gsub would word errors differently, and would not let a function yield.
 local function replace_by_value(source, text, replacement, is_function, most)
-  local out, out_count, from, copied, count = {}, 0, 1, 1, 0
+  local out = {nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil} -- growing is slow
+  local out_count, from, copied, count = 0, 1, 1, 0
   while from <= #text + 1 and count < most do
     local first, last, key = find(text, source, from)
     if not first then

@@ -28,7 +28,7 @@ local strings, tables, numbers, seed = chunks.bounded(guard, items.refuse, patte
 local replies = chunks.replies(host, guard)
 local redis, failure = chunks.redis(host, guard, replies)
 
-local binary = chunks.binary()
+local binary, buffers = chunks.binary(), chunks.buffers(guard)
 
 local IDLE_KIB = host.idle_max / 1024
 
@@ -37,7 +37,7 @@ local IDLE_KIB = host.idle_max / 1024
 local globals = base
 for name, library in next, {
   string = strings, table = tables, math = numbers, coroutine = coroutines, redis = redis,
-  cjson = chunks.json(guard, chunks.json_decode), cmsgpack = chunks.message_pack(guard, binary),
+  cjson = chunks.json(guard, chunks.json_decode, buffers), cmsgpack = chunks.message_pack(guard, binary, buffers),
   struct = chunks.struct(guard, binary), bit = chunks.bit(guard),
 } do
   globals[name] = guard.protect(library)

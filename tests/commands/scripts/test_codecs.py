@@ -1,0 +1,67 @@
+"""cjson and cmsgpack on inputs that pass between their short and their general paths."""
+
+import json
+from typing import Any, Final
+
+import pytest
+
+from tests.commands.reference import Ours
+
+VALUES: Final[list[Any]] = [
+    [*range(250, 270), 70_000, *range(300, 311), -1, 2.5],
+    [number / 4 for number in range(-9, 9)],
+    [-1, -2, -3, -4, -5, -6, 1e21, 1_700_000_000_123, 9_999, 10_000],
+    ['say "hi"', "a/b", "ends in \\", "next", "é\n", 'long "' * 40, "x" * 40, ""],
+    {'k"': {"": [True, False, [], "}"], "n": 0, "k" * 50: 0.1}, "id": "a\\", "z": 300},
+]
+LAYOUTS: Final[list[dict[str, Any]]] = [{"separators": (",", ":")}, {}, {"indent": 1}]
+
+
+def evaluated(handlers: Ours, source: str, argument: str = "") -> bytes:
+    reply = handlers.call([b"EVAL", source.encode(), b"0", argument.encode()])
+    return reply.split(b"\r\n")[1] if reply.startswith(b"$") else reply
+
+
+@pytest.mark.parametrize("layout", LAYOUTS, ids=["compact", "spaced", "indented"])
+def test_values_survive_both_codecs(layout: dict[str, Any], handlers: Ours) -> None:
+    source = "return cjson.encode(cmsgpack.unpack(cmsgpack.pack(cjson.decode(ARGV[1]))))"
+    for value in VALUES * 2:  # the second time, keys and small numbers are cached
+        text = json.dumps(value, **layout)
+        expected = json.loads(json.dumps(value).replace("[]", "{}"))  # as Lua has one empty table
+        assert json.loads(evaluated(handlers, source, text)) == expected
+
+
+def test_cached_numbers_follow_the_precision(handlers: Ours) -> None:
+    source = """
+    local json = cjson.new()
+    local before = json.encode({1234})
+    json.encode_number_precision(2)
+    return before .. json.encode({1234})
+    """
+    assert evaluated(handlers, source) == b"[1234][1.2e+03]"
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ("[1,2,3,4,5,6,]", b"Expected value but found T_ARR_END at character 14"),
+        ('["a\\/b\\q"]', b"Expected value but found invalid escape code at character 7"),
+        ('["a\\"b]', b"Expected value but found unexpected end of string at character 8"),
+        ('{"a":"b\0"}', b"Expected value but found unexpected end of string at character 8"),
+        ('{"a":1]', b"Expected comma or object end but found T_ARR_END at character 7"),
+    ],
+)
+def test_json_errors_name_their_place(text: str, problem: bytes, handlers: Ours) -> None:
+    assert problem in evaluated(handlers, "return cjson.decode(ARGV[1])", text)
+
+
+def test_every_prefix_of_a_packed_value_is_refused(handlers: Ours) -> None:
+    source = """
+    local packed = cmsgpack.pack(cjson.decode(ARGV[1]))
+    for size = 1, #packed - 1 do
+      local ok, problem = pcall(cmsgpack.unpack, packed:sub(1, size))
+      if ok or not problem:find('Missing bytes in input.', 1, true) then return size end
+    end
+    return 'refused'
+    """
+    assert evaluated(handlers, source, json.dumps(VALUES)) == b"refused"
