@@ -3,17 +3,23 @@
 from typing import Final
 
 from respkv.commands.arguments import wrapped_int64
+from respkv.commands.hyperloglog.dense import (
+    dense_bytes,
+    dense_frequencies,
+    dense_maxima,
+    dense_registers,
+)
 from respkv.commands.hyperloglog.encoding import (
     DENSE,
     EMPTY,
     OUT_OF_DATE,
     lookup_hll,
     raise_dense,
-    register_maxima,
     registers_of,
     to_dense,
+    with_dense_body,
 )
-from respkv.commands.hyperloglog.estimator import estimate_cardinality
+from respkv.commands.hyperloglog.estimator import estimate_cardinality, frequencies_of
 from respkv.commands.hyperloglog.murmur import add_elements, index_and_rank
 from respkv.commands.hyperloglog.sparse import (
     FULL,
@@ -68,13 +74,12 @@ def pfcount(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     value = lookup_hll(keyspace, key)
     if len(argv) > 2:
-        registers, _ = _merged(keyspace, argv[1:])
-        return wrapped_int64(estimate_cardinality(registers))
+        return wrapped_int64(_estimate(_merged(keyspace, argv[1:])))
     if value is None:
         return 0
     if not value[15] & OUT_OF_DATE:
         return int.from_bytes(value[8:16], "little")
-    count = estimate_cardinality(registers_of(value))
+    count = _estimate(dense_registers(value) if value[4] == DENSE else registers_of(value))
     hll = value if isinstance(value, bytearray) else bytearray(value)
     hll[8:16] = count.to_bytes(8, "little")
     keyspace.set(key, hll, keeps_deadline=True)
@@ -85,9 +90,11 @@ def pfcount(keyspace: Keyspace, argv: Argv) -> int:
          specs=(KeySpec("RW access insert", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
     key = argv[1]
-    registers, is_dense = _merged(keyspace, argv[1:])
+    registers = _merged(keyspace, argv[1:])
     hll = bytearray(lookup_hll(keyspace, key) or EMPTY)
-    if is_dense or not _raise_all(hll, registers):
+    if isinstance(registers, int):
+        hll = with_dense_body(hll, dense_bytes(registers))
+    elif not _raise_all(hll, registers):
         hll = to_dense(hll, registers)
     hll[15] |= OUT_OF_DATE
     keyspace.set(key, hll, keeps_deadline=True)
@@ -105,22 +112,32 @@ def _add_dense(hll: bytearray, elements: list[bytes]) -> bool:
     return changed
 
 
-def _merged(keyspace: Keyspace, keys: list[bytes]) -> tuple[bytes, bool]:
-    """Return each register's maximum over `keys`, and whether any of the values is dense."""
-    registers = bytearray(REGISTERS)
-    is_empty, is_dense = True, False
+def _merged(keyspace: Keyspace, keys: list[bytes]) -> int | bytes:
+    """Return each register's maximum over `keys`: in dense form if a value is, else a byte each."""
+    dense: int | None = None
+    sparse = bytearray(REGISTERS)
+    has_sparse = False
     for key in keys:
         hll = lookup_hll(keyspace, key)
         if hll is None:
             continue
         if hll[4] == DENSE:
-            others = registers_of(hll)
-            registers[:] = others if is_empty else register_maxima(bytes(registers), others)
-            is_dense = True
+            others = dense_registers(hll)
+            dense = others if dense is None else dense_maxima(dense, others)
         else:
-            merge_sparse(bytes(hll), registers)
-        is_empty = False
-    return bytes(registers), is_dense
+            merge_sparse(bytes(hll), sparse)
+            has_sparse = True
+    if dense is None:
+        return bytes(sparse)
+    if has_sparse:
+        return dense_maxima(dense, dense_registers(to_dense(EMPTY, bytes(sparse))))
+    return dense
+
+
+def _estimate(registers: int | bytes) -> int:
+    if isinstance(registers, int):
+        return estimate_cardinality(dense_frequencies(registers))
+    return estimate_cardinality(frequencies_of(registers))
 
 
 def _raise_all(hll: bytearray, registers: bytes) -> bool:
@@ -177,7 +194,7 @@ def pfselftest(keyspace: Keyspace, argv: Argv) -> str:
         raise_dense(dense, index, rank)
     if registers_of(sparse) != registers_of(dense):
         raise CommandError(b"ERR TESTFAILED the sparse and the dense form differ")
-    count = estimate_cardinality(registers_of(dense))
+    count = _estimate(dense_registers(dense))
     if abs(count - SELF_TEST_ELEMENTS) > SELF_TEST_ELEMENTS * SELF_TEST_ERROR_MAX:
         raise CommandError(b"ERR TESTFAILED counted %d of %d" % (count, SELF_TEST_ELEMENTS))
     return OK

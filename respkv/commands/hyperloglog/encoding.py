@@ -55,9 +55,14 @@ def registers_of(hll: bytes | bytearray) -> bytes:
 
 def to_dense(hll: bytes | bytearray, registers: bytes) -> bytearray:
     """Return the dense encoding of these registers, with the header of `hll`."""
+    return with_dense_body(hll, _pack(registers))
+
+
+def with_dense_body(hll: bytes | bytearray, body: bytes) -> bytearray:
+    """Return the dense encoding of registers that are already packed, with the header of `hll`."""
     dense = bytearray(hll[:HEADER_BYTES])
     dense[4] = DENSE
-    dense += _pack(registers)
+    dense += body
     return dense
 
 
@@ -71,19 +76,6 @@ def raise_dense(hll: bytearray, index: int, value: int) -> bool:
     pair = pair & ~(0x3F << shift) | value << shift
     hll[at : at + 2] = pair.to_bytes(2 if at + 1 < DENSE_BYTES else 1, "little")
     return True
-
-
-# Bulk operations: each step is a single pass in C over all 16,384 registers.
-
-_HIGH_BITS: Final = int.from_bytes(b"\x80" * REGISTERS, "little")
-
-
-def register_maxima(registers: bytes, others: bytes) -> bytes:
-    """Return the element-wise maximum of two register arrays."""
-    one, other = int.from_bytes(registers, "little"), int.from_bytes(others, "little")
-    not_less = (one | _HIGH_BITS) - other & _HIGH_BITS  # 0x80 in each byte where one >= other
-    chosen = not_less | not_less - (not_less >> 7)
-    return (other ^ (one ^ other) & chosen).to_bytes(REGISTERS, "little")
 
 
 # Base64 also puts four groups of six bits in three bytes, but from the most significant bit on.

@@ -15,12 +15,12 @@ _ALPHA: Final = 0.721347520444481703680
 _TOO_LARGE: Final = float(1 << 63)
 
 
-def estimate_cardinality(registers: bytes) -> int:
-    """Estimate the number of distinct elements; the standard error is 0.81 %.
+def estimate_cardinality(frequencies: list[int]) -> int:
+    """Estimate the number of distinct elements from the number of registers with each rank.
 
-    An estimate beyond 63 bits becomes 2**63, which is what the hardware conversion gives in Redis.
+    The standard error is 0.81 %. An estimate beyond 63 bits becomes 2**63, which is what the
+    hardware conversion gives in Redis.
     """
-    frequencies = _frequencies(registers)
     size = float(REGISTERS)
     total = size * _tau((size - frequencies[RANK_MAX]) / size)
     for rank in range(RANK_MAX - 1, 0, -1):
@@ -35,7 +35,8 @@ def estimate_cardinality(registers: bytes) -> int:
     return whole + 1 if estimate - whole >= 0.5 else whole
 
 
-def _frequencies(registers: bytes) -> list[int]:
+def frequencies_of(registers: bytes) -> list[int]:
+    """Return how many registers, one byte each, have each rank; fastest if most are zero."""
     frequencies = [0] * (RANK_MAX + 1)
     for rank in range(RANK_MAX + 1):
         # Each rank is half as frequent as the one before, so few passes are long.
