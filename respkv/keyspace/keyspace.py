@@ -6,7 +6,6 @@ The state is deterministic: equal logs give an equal `digest()` on every machine
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from itertools import chain, repeat
 from typing import Any, Final
 from zlib import crc32
 
@@ -18,6 +17,7 @@ from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
@@ -43,8 +43,6 @@ FLUSH_PER_KEY_SEMANTICS: Final = 2
 WATCH_EXPIRY_SEMANTICS: Final = 4
 SHARED_STRINGS_SEMANTICS: Final = 4  # from this version on, snapshots may have T and L chunks
 
-COUNTERS: Final = 4_096  # WATCH buckets: a collision costs a spurious nil, never a lost update
-COUNTER_MASK: Final = COUNTERS - 1
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
 # WATCH state of a key: database, key, modification counter, and its future deadline or -1. The
 # deadline is needed because it passes without a change to the counter.
@@ -696,10 +694,8 @@ class Keyspace:
             return
         if self.semantics >= WATCH_EXPIRY_SEMANTICS:
             keys = [self._live_keys(db) for db in dbs]
-        for db in dbs:
-            seed = crc32(b"%d" % db)
-            for checksum in map(crc32, chain.from_iterable(keys), repeat(seed)):
-                self.counters[checksum & COUNTER_MASK] += 1
+        for some in keys:
+            count_keys(self.counters, some, dbs)
 
     def _live_keys(self, db: int) -> list[bytes]:
         database = self.databases[db]
