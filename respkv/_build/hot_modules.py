@@ -9,9 +9,11 @@ EACH_COMMAND = {  # compiled with optimization
     "commands/": ("lists", "strings"),
     "keyspace/": (
         *("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
-        *("word_array",),
+        *("counters", "word_array"),
     ),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
+    "keyspace/rdb/": ("listpack", "stream_entries", "stream_transcoder"),  # loops over bytes
+    "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),
     "node/frontend/": ("connection", "dispatch", "multi"),
@@ -38,8 +40,7 @@ OTHERS = {
     "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
     "keyspace/cluster_wide/": ("functions", "users", "versioned"),
     "keyspace/packed/": ("forms",),
-    "keyspace/rdb/": ("listpack", "primitives", "stream_entries"),
-    "keyspace/strings/": ("integers",),
+    "keyspace/rdb/": ("primitives",),
     "keyspace/types/": (
         *("encoding_limits", "hash", "list", "list_block", "set"),
         *("stream", "stream_node", "values", "zset", "zset_index"),

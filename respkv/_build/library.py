@@ -20,7 +20,7 @@ FLAGS = ("-g0", "-w", "-pipe", "-fno-plt", "-ffp-contract=off", "-fvisibility=hi
 LEVELS = {"command": "-O1", "other": "-Og"}  # -O2 is no faster
 FILES = 2  # per optimization level
 # mypyc's runtime, used by every command
-RUNTIME = ("bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")
+RUNTIME = ("bytearray_extra_ops.c", "bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")
 TOP_LEVEL = re.compile(
     r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE
 )  # long, and runs once

@@ -1,11 +1,17 @@
 """Listpacks: Redis 7.0's encoding of small hashes, sorted sets, and list and stream nodes."""
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
+from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
+from respkv.keyspace.word_array import COMPILED
 
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
+# Up to this length, copying a string byte by byte is faster than assigning a slice.
+_COPIED_SINGLY_MAX: Final = 63 if COMPILED else 4
 _HEADER_BYTES: Final = 6  # total bytes (u32) and number of elements (u16)
 _COUNT_UNKNOWN: Final = 0xFFFF
 _INTEGER_BYTES: Final = {0xF1: 2, 0xF2: 3, 0xF3: 4, 0xF4: 8}
@@ -15,8 +21,8 @@ _INTEGER_BYTES: Final = {0xF1: 2, 0xF2: 3, 0xF3: 4, 0xF4: 8}
 _SMALL: Final = [b"%d" % number for number in range(128)]
 _MANY: Final = b"\x01" * 4_096
 
-_PACKED_SMALL: Final = [bytes((number, 1)) for number in range(128)]
-_BYTES: Final = [bytes((number,)) for number in range(256)]
+_ELEMENT_BYTES_MAX: Final = 10  # of an integer, or around a string
+_GROWTH_BYTES: Final = 1_024
 
 
 def listpack_items(packed: bytes) -> list[bytes]:
@@ -69,7 +75,7 @@ def listpack_items(packed: bytes) -> list[bytes]:
                 raise BadDataFormat
             at += 1 + size
             items.append(b"%d" % int.from_bytes(packed[start + 1 : at], "little", signed=True))
-        at += _back_length_bytes(at - start)
+        at += back_length_bytes(at - start)
         if len(items) - shared == SHARED_AT_ONCE:
             shared = share_equal(items, shared)
     count = int.from_bytes(packed[4:6], "little")
@@ -86,7 +92,7 @@ def _are_few_small(packed: bytes, at: int) -> bool:
     return True
 
 
-def _back_length_bytes(size: int) -> int:
+def back_length_bytes(size: int) -> int:
     """Return the size of the back-length field that follows an element of `size` bytes."""
     if size < 128:
         return 1
@@ -97,55 +103,99 @@ def _back_length_bytes(size: int) -> int:
     return 4 if size < 268_435_455 else 5
 
 
+def copy_bytes(source: bytes, start: "i64", length: "i64", target: bytearray, at: "i64") -> None:
+    """Overwrite `length` bytes of `target`."""
+    end = start + length
+    if length > _COPIED_SINGLY_MAX:
+        target[at : at + length] = bytearray(source[start:end])
+        return
+    while start < end:
+        target[at] = source[start]
+        at += 1
+        start += 1
+
+
 class ListpackWriter:
-    """Builds a listpack element by element."""
+    """Builds a listpack element by element; compiled, it creates no object for a short one."""
 
     def __init__(self) -> None:
-        self._parts: list[bytes] = []
-        self._count: int = 0
+        self._packed: bytearray = bytearray(_GROWTH_BYTES)
+        self._capacity: i64 = _GROWTH_BYTES
+        self._size: i64 = _HEADER_BYTES
+        self._count: i64 = 0
 
     def add(self, item: bytes) -> None:
         """Append an element; a decimal number becomes an integer, as in Redis."""
-        number = integer_of(item)
-        if number != NOT_INTEGER:
-            self.add_integer(number)
-            return
-        size = len(item)
-        if size < 64:
-            head = _BYTES[0x80 | size]
-        elif size < 4_096:
-            head = (0xE000 | size).to_bytes(2, "big")
-        else:
-            head = b"\xf0" + size.to_bytes(4, "little")
-        size += len(head)
-        self._parts.append(head)
-        self._parts.append(item)
-        self._parts.append(_BYTES[size] if size < 128 else _back_length(size))
-        self._count += 1
+        self.add_part(item, 0, len(item))
 
-    def add_integer(self, number: int) -> None:
-        """Append a 64-bit integer."""
-        if 0 <= number < 128:
-            packed = _PACKED_SMALL[number]
-        elif -4_096 <= number < 4_096:
-            packed = (0xC00002 | (number & 0x1FFF) << 8).to_bytes(3, "big")
-        elif -(1 << 15) <= number < 1 << 15:
-            packed = _wide_integer(0xF1, number, 2)
-        elif -(1 << 23) <= number < 1 << 23:
-            packed = _wide_integer(0xF2, number, 3)
-        elif -(1 << 31) <= number < 1 << 31:
-            packed = _wide_integer(0xF3, number, 4)
+    def add_part(self, data: bytes, start: "i64", length: "i64") -> None:
+        """Append `length` bytes of `data` as an element, like `add`."""
+        if length and data[start] <= 0x39:
+            number = integer_in(data, start, start + length)
+            if number != NOT_INTEGER:
+                self.add_integer(number)
+                return
+        at = self._begin_element(length)
+        packed = self._packed
+        element = at
+        if length < 64:
+            packed[at] = 0x80 | length
+            at += 1
+        elif length < 4_096:
+            packed[at] = 0xE0 | length >> 8
+            packed[at + 1] = length & 0xFF
+            at += 2
         else:
-            packed = _wide_integer(0xF4, number, 8)
-        self._parts.append(packed)
+            packed[at : at + 5] = b"\xf0" + int(length).to_bytes(4, "little")
+            at += 5
+        copy_bytes(data, start, length, packed, at)
+        at += length
+        if at - element < 128:
+            packed[at] = at - element
+            self._size = at + 1
+        else:
+            back = _back_length(at - element)
+            self._size = at + len(back)
+            packed[at : self._size] = back
+
+    def add_integer(self, number: "i64") -> None:
+        """Append a 64-bit integer."""
+        at = self._begin_element(0)
+        packed = self._packed
+        size: i64 = 1
+        if 0 <= number < 128:
+            packed[at] = number
+        elif -4_096 <= number < 4_096:
+            packed[at] = 0xC0 | number >> 8 & 0x1F
+            packed[at + 1] = number & 0xFF
+            size = 2
+        else:
+            magnitude = ~number if number < 0 else number
+            width: i64 = 2 if magnitude < 1 << 15 else 3 if magnitude < 1 << 23 else 4
+            packed[at] = 0xEF + width
+            if magnitude >= 1 << 31:
+                packed[at], width = 0xF4, 8
+            while size <= width:
+                packed[at + size] = number & 0xFF
+                number >>= 8
+                size += 1
+        packed[at + size] = size
+        self._size = at + size + 1
+
+    def _begin_element(self, length: "i64") -> "i64":
+        """Count an element, make room for it, and return its offset."""
         self._count += 1
+        if self._size + length + _ELEMENT_BYTES_MAX > self._capacity:
+            self._packed += bytes(int(length + _GROWTH_BYTES))
+            self._capacity += length + _GROWTH_BYTES
+        return self._size
 
     def finish(self) -> bytes:
         """Return the listpack."""
-        body = b"".join(self._parts)
-        size = (_HEADER_BYTES + len(body) + 1).to_bytes(4, "little")
-        count = min(self._count, _COUNT_UNKNOWN).to_bytes(2, "little")
-        return b"".join([size, count, body, b"\xff"])
+        packed, size, count = self._packed, int(self._size), min(int(self._count), _COUNT_UNKNOWN)
+        packed[:_HEADER_BYTES] = (size + 1).to_bytes(4, "little") + count.to_bytes(2, "little")
+        packed[size:] = b"\xff"
+        return bytes(packed)
 
 
 def pack_listpack(items: list[bytes]) -> bytes:
@@ -156,17 +206,9 @@ def pack_listpack(items: list[bytes]) -> bytes:
     return writer.finish()
 
 
-def _wide_integer(kind: int, number: int, width: int) -> bytes:
-    """Return an element of three parts: its kind, `width` bytes of the number, and its length."""
-    bits = 8 * width
-    return (kind | (number & (1 << bits) - 1 | width + 1 << bits) << 8).to_bytes(
-        width + 2, "little"
-    )
-
-
 def _back_length(size: int) -> bytes:
     """Return the length of an element, to be read from its end: seven bits in each byte."""
-    width = _back_length_bytes(size)
+    width = back_length_bytes(size)
     packed = bytearray(width)
     for position in range(width - 1, -1, -1):
         packed[position] = size & 127 | 128

@@ -11,8 +11,9 @@ FOOTER_BYTES: Final = 10
 
 def seal(body: bytes) -> bytes:
     """Return a payload that holds `body`."""
-    versioned = body + VERSION.to_bytes(2, "little")
-    return versioned + _checksum(versioned)
+    version = VERSION.to_bytes(2, "little")
+    checksum: int = _crc64()(version, _crc64()(body))  # continued, to copy the body only once
+    return b"".join([body, version, checksum.to_bytes(8, "little")])
 
 
 def body_bytes(payload: bytes) -> int:

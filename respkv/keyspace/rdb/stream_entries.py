@@ -4,18 +4,19 @@ A listpack starts with its counts and the fields of its first entry. Each entry 
 differences, its values (with its own fields, if they differ), and its number of elements.
 """
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb.listpack import ListpackWriter
+from respkv.keyspace.rdb.listpack import ListpackWriter, listpack_items
+from respkv.keyspace.rdb.stream_transcoder import DELETED, SAME_FIELDS, transcode
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_node import LONG_ITEM, SEQUENCE_MASK, signed_difference
 
-ENTRIES_PER_LISTPACK: Final = 100
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
-_DELETED: Final = 1
-_SAME_FIELDS: Final = 2
+ENTRIES_PER_LISTPACK: Final = 100
 
 
 def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
@@ -43,18 +44,19 @@ def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
                 fields = node.items_at(position)[::2]
                 shares_fields = node.fields == fields
                 writer = _begin_listpack(missing, fields)
-            start = ends[position]
-            # Most entries are stored as values alone, and need not be unpacked.
-            items = None if shares_fields and not data[start] else node.items_at(position)
-            is_same = items is None or items[::2] == fields
-            writer.add_integer(_SAME_FIELDS if is_same else 0)
+            start, end = ends[position], ends[position + 1]
+            has_own_fields = data[start] != 0
+            is_same = _has_fields(data, start + 1, end, fields) if has_own_fields else shares_fields
+            writer.add_integer(SAME_FIELDS if is_same else 0)
             writer.add_integer(signed_difference(ms[position], base_ms))
             writer.add_integer(signed_difference(sequence[position], base_sequence))
-            if items is None:
-                _add_stored_values(writer, data, start + 1, ends[position + 1])
+            if is_same:
+                _add_items(writer, data, start + 1, end, has_own_fields)
                 writer.add_integer(len(fields) + 3)
+            elif has_own_fields:
+                _add_own_pairs(writer, data, start + 1, end)
             else:
-                _add_items(writer, items, is_same)
+                _add_pairs(writer, data, start + 1, node.fields)
             missing -= 1
             if not missing:
                 packed.append((base, writer.finish()))
@@ -72,34 +74,72 @@ def _begin_listpack(entries: int, fields: list[bytes]) -> ListpackWriter:
     return writer
 
 
-def _add_stored_values(writer: ListpackWriter, data: bytes, at: int, end: int) -> None:
-    """Add the values in a part of a node's `data`."""
+# These take the part of a node's `data` that has an entry's items.
+
+
+def _add_items(
+    writer: ListpackWriter, data: bytes, at: "i64", end: "i64", skips_fields: bool
+) -> None:
     while at < end:
-        length = data[at]
-        at += 1
-        if length == LONG_ITEM:
-            length = int.from_bytes(data[at : at + 4], "little")
-            at += 4
-        writer.add(data[at : at + length])
-        at += length
+        if skips_fields:
+            at = _item_at(data, at)[1]
+        start, at = _item_at(data, at)
+        writer.add_part(data, start, at - start)
 
 
-def _add_items(writer: ListpackWriter, items: list[bytes], has_same_fields: bool) -> None:
-    if has_same_fields:
-        items = items[1::2]
-    else:
-        writer.add_integer(len(items) // 2)
-    for item in items:
-        writer.add(item)
-    writer.add_integer(len(items) + (3 if has_same_fields else 4))
+def _add_own_pairs(writer: ListpackWriter, data: bytes, start: "i64", end: "i64") -> None:
+    items: i64 = 0
+    at = start
+    while at < end:
+        at = _item_at(data, at)[1]
+        items += 1
+    writer.add_integer(items >> 1)
+    _add_items(writer, data, start, end, False)
+    writer.add_integer(items + 4)
 
 
-def read_entries(base: int, elements: list[bytes], stream: Stream) -> None:
+def _add_pairs(writer: ListpackWriter, data: bytes, at: "i64", fields: list[bytes]) -> None:
+    writer.add_integer(len(fields))
+    for field in fields:
+        writer.add(field)
+        start, at = _item_at(data, at)
+        writer.add_part(data, start, at - start)
+    writer.add_integer(2 * len(fields) + 4)
+
+
+def _has_fields(data: bytes, at: "i64", end: "i64", fields: list[bytes]) -> bool:
+    for field in fields:
+        if at == end:
+            return False
+        start, at = _item_at(data, at)
+        if at - start != len(field) or data[start:at] != field:
+            return False
+        at = _item_at(data, at)[1]
+    return at == end
+
+
+def _item_at(data: bytes, at: "i64") -> tuple["i64", "i64"]:
+    """Return where a field or value starts and ends, given the offset of its length."""
+    length: i64 = data[at]
+    if length == LONG_ITEM:
+        length = int.from_bytes(data[at + 1 : at + 5], "little")
+        at += 4
+    return at + 1, at + 1 + length
+
+
+def read_entries(base: int, packed: bytes, stream: Stream) -> None:
     """Append the live entries of one listpack to a stream.
 
     Raises:
-        BadDataFormat: the elements are not entries, or their ids do not ascend.
+        BadDataFormat: this is not a listpack of entries, or their ids do not ascend.
     """
+    appended, is_done = transcode(base, packed, stream)
+    if not is_done:
+        _read_elements(base, listpack_items(packed), stream, appended)
+
+
+def _read_elements(base: int, elements: list[bytes], stream: Stream, appended: int) -> None:
+    """Append the live entries after the first `appended`."""
     count = _number_at(elements, 2)
     if not 0 < count <= len(elements):
         raise BadDataFormat
@@ -117,16 +157,18 @@ def read_entries(base: int, elements: list[bytes], stream: Stream) -> None:
         sequence = _wrapped(base_sequence + _number_at(elements, at + 2))
         at += 3
         size = count
-        if not flags & _SAME_FIELDS:
+        if not flags & SAME_FIELDS:
             size = 2 * _number_at(elements, at)
             at += 1
         if size <= 0 or at + size >= len(elements):  # the entry's own length follows
             raise BadDataFormat
-        if not flags & _DELETED:
+        if appended and not flags & DELETED:
+            appended -= 1
+        elif not flags & DELETED:
             if ms < last_ms or (ms == last_ms and sequence <= last_sequence):
                 raise BadDataFormat
             last_ms, last_sequence = ms, sequence
-            if flags & _SAME_FIELDS:
+            if flags & SAME_FIELDS:
                 items: list[bytes] = []
                 for offset in range(count):
                     items.append(elements[3 + offset])

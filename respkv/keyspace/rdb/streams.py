@@ -3,7 +3,6 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
 from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.types.stream import Stream
@@ -54,7 +53,7 @@ def load_stream(reader: Reader, is_v2: bool) -> NeutralStream:
     """
     stream = NeutralStream()
     for _ in range(reader.count(least=0)):
-        read_entries(_read_id(reader.string()), listpack_items(reader.string()), stream.entries)
+        read_entries(_read_id(reader.string()), reader.string(), stream.entries)
     length = reader.length()
     stream.last_id = _length_id(reader)
     stream.entries_added = length

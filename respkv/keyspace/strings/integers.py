@@ -15,16 +15,24 @@ def integer_of(text: bytes) -> int:
     size: i64 = len(text)
     if not 0 < size <= _TEXT_BYTES_MAX or text[0] > 0x39:
         return NOT_INTEGER
-    if _COMPILED and size <= _DIGITS_MAX and (text[0] > 0x30 or size == 1):
+    return integer_in(text, 0, size)
+
+
+def integer_in(data: bytes, start: "i64", end: "i64") -> int:
+    """Like `integer_of`, for a part of `data` that is not empty."""
+    size = end - start
+    if size > _TEXT_BYTES_MAX:
+        return NOT_INTEGER
+    if _COMPILED and size <= _DIGITS_MAX and (data[start] > 0x30 or size == 1):
         total: i64 = 0
-        at: i64 = 0
-        while at < size:
-            digit: i64 = text[at]
+        while start < end:
+            digit: i64 = data[start]
             if not 0x30 <= digit <= 0x39:
                 return NOT_INTEGER
             total = total * 10 + digit - 0x30
-            at += 1
+            start += 1
         return total
+    text = data[start:end]
     if not text.removeprefix(b"-").isdigit():
         return NOT_INTEGER
     number = int(text)

@@ -53,12 +53,7 @@ class Stream(Container):
         """Add an entry with an id above `last_id`."""
         node: Node | None = self.nodes[-1] if self.nodes else None
         if node is None or not node.fits(items):
-            if node is not None:
-                node.seal()
-                self._nodes_bytes += node.memory_bytes()
-            node = Node(entry_id, items[::2])
-            self.nodes.append(node)
-            self.firsts.append(entry_id)
+            node = self.start_node(entry_id, items[::2])
         node.append(entry_id, items)
         self.length += 1
         self.last_id = entry_id
@@ -74,9 +69,25 @@ class Stream(Container):
             self.append(ms[at] << 64 | sequence[at], entries[at])  # starts a node, if necessary
             node, start = self.nodes[-1], at + 1
             at = node.extend(ms, sequence, entries, start)
-            self.length += at - start
-            self.entries_added = min(self.entries_added + at - start, COUNTER_MAX)
-            self.last_id = node.last
+            self.count_appended(at - start)
+
+    def start_node(self, first: int, fields: list[bytes]) -> Node:
+        """Append and return an empty node; the caller must add the entry `first` to it."""
+        if self.nodes:
+            self.nodes[-1].seal()
+            self._nodes_bytes += self.nodes[-1].memory_bytes()
+        node = Node(first, fields)
+        self.nodes.append(node)
+        self.firsts.append(first)
+        return node
+
+    def count_appended(self, count: int) -> None:
+        """Account for entries that were added to the last node directly."""
+        self.last_id = self.nodes[-1].last
+        self.entries_added = min(self.entries_added + count, COUNTER_MAX)
+        if not self.length:
+            self._find_first()
+        self.length += count
 
     def entry(self, entry_id: int) -> list[bytes] | None:
         """Return an entry's alternating fields and values, None if the entry does not exist."""

@@ -83,6 +83,18 @@ class Node:
         self.live += len(ends)
         return at
 
+    def append_stored(
+        self, data: bytearray, ms: bytearray, sequence: bytearray, ends: bytearray, size: int
+    ) -> None:
+        """Append entries, given as the bytes of the buffers; `size` is the new `listpack_bytes`."""
+        self.data += data
+        self.ms.frombytes(ms)
+        self.sequence.frombytes(sequence)
+        self.ends.frombytes(ends)
+        self.last = self.id_at(-1)
+        self.live += len(ends) // 4
+        self.listpack_bytes = size
+
     def _encode(self, ms: int, sequence: int, items: list[bytes], parts: list[bytes]) -> int:
         """Add an entry to `parts` and to `listpack_bytes`; return its size in `data`."""
         size = 2 + _difference_bytes(ms, self._first_ms)
