@@ -15,7 +15,8 @@ COPY --from=build /opt/respkv /opt/respkv
 # A configuration file, RESPKV_* variables and the command line override these defaults.
 ENV PATH=/opt/respkv/bin:$PATH \
     RESPKV_DEFAULTS="--bind * -::* --protected-mode no --dir /data"
-USER respkv
+# By number, so that Kubernetes can verify that it is not root.
+USER 999:999
 WORKDIR /data
 VOLUME /data
 EXPOSE 6379

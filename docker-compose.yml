@@ -2,8 +2,10 @@
 # node-2:6379 and node-3:6379. Clients on the host connect to 127.0.0.1, ports 6379 to 6381. These map
 # to each node's client-listener, which advertises the host's addresses.
 x-node: &node
-  build: .
   image: respkv
+  pull_policy: never
+  depends_on:
+    build-image: {condition: service_completed_successfully}
   # Protected mode is off, so the ports below are published on the host's loopback interface only.
   command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--cluster-enabled", "yes", "--cluster-peers", "node-1:6379 node-2:6379 node-3:6379"]
   restart: unless-stopped
@@ -18,6 +20,12 @@ x-one: &one
     RESPKV_CLUSTER_SECRET: "${RESPKV_CLUSTER_SECRET:-respkv}"
 
 services:
+  # Builds the image for all other services, and exits. Concurrent builds of one tag would fail.
+  build-image:
+    build: .
+    image: respkv
+    pull_policy: never
+    command: ["--version"]
   node-1:
     <<: *node
     environment:
@@ -69,6 +77,7 @@ services:
   # REST, dashboard and metrics at http://127.0.0.1:8080.
   http:
     image: respkv
+    pull_policy: never
     depends_on: [node-1, node-2, node-3]
     command: ["http", "--bind", "0.0.0.0", "--port", "8080", "--protected-mode", "no", "--node", "node-1:6379"]
     healthcheck:

@@ -23,33 +23,13 @@ from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment, free_ports, respkv
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until, wait_until
+from tests.manual.image import Image
 from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).resolve().parents[2]
 WRITES_MAX = 200  # of 1 MiB each, which spans several WAL segments
-
-
-class Image:
-    """The Dockerfile's settings, with a local directory in place of /data."""
-
-    def __init__(self, directory: Path) -> None:
-        self.text = (ROOT / "Dockerfile").read_text()
-        self._directory = directory
-
-    def defaults(self) -> str:
-        found = re.search(r'RESPKV_DEFAULTS="(.*)"', self.text)
-        assert found is not None
-        assert found[1].endswith(" /data")
-        return found[1].replace("/data", str(self._directory))
-
-    def command(self, name: str) -> list[str]:
-        """Return the arguments of CMD or ENTRYPOINT."""
-        found = re.search(rf"^{name} (\[.*\])", self.text, re.MULTILINE)
-        assert found is not None
-        words: list[str] = json.loads(found[1])
-        return words
 
 
 @pytest.mark.parametrize(
@@ -123,6 +103,19 @@ def test_the_health_check_reports_a_full_disk(tmp_path: Path) -> None:
         assert respkv(*check).stdout == "ready\n"
 
 
+def test_compose_builds_the_image_once_whichever_services_start() -> None:
+    services = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
+    (builder,) = [name for name, service in services.items() if "build" in service]
+
+    def needs_builder(name: str) -> bool:
+        return name == builder or any(map(needs_builder, services[name].get("depends_on", ())))
+
+    assert all(map(needs_builder, services))
+    assert {(each["image"], each["pull_policy"]) for each in services.values()} == {
+        ("respkv", "never")
+    }
+
+
 class Composed:
     """Runs the services of docker-compose.yml as processes.
 
@@ -136,7 +129,7 @@ class Composed:
         self.services: dict[str, Any] = {
             name: service
             for name, service in described.items()
-            if service.get("profiles") == profiles
+            if service.get("profiles") == profiles and "build" not in service
         }
         self._directory = directory
         self._running: dict[str, subprocess.Popen[bytes]] = {}
