@@ -11,7 +11,8 @@ from tests.manual.generated import ROOT, between
 
 README = ROOT / "README.md"
 MANUAL = sorted((ROOT / "docs").glob("*.md"))
-PAGES = [README, ROOT / "CHANGELOG.md", figures_table.RESULTS / "README.md", *MANUAL]
+DEPLOY = sorted((ROOT / "docs/deploy").glob("*.md"))
+PAGES = [README, ROOT / "CHANGELOG.md", figures_table.RESULTS / "README.md", *MANUAL, *DEPLOY]
 
 
 def anchors(page: Path) -> set[str]:

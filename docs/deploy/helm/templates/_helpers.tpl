@@ -1,0 +1,84 @@
+{{/* The name of the StatefulSet, and the prefix of all other names. A pod's revision label, which
+adds 11 characters to it, may have 63. */}}
+{{- define "respkv.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-respkv" .Release.Name) (contains "respkv" .Release.Name) -}}
+{{- if gt (len $name) 52 }}{{ fail "the release name is too long: use at most 45 characters" }}{{ end -}}
+{{- $name -}}
+{{- end }}
+
+{{/* The DNS domain in which each node has its pod's name. */}}
+{{- define "respkv.domain" -}}
+{{ include "respkv.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "respkv.secret" -}}
+{{ .Values.auth.existingSecret | default (include "respkv.name" .) }}
+{{- end }}
+
+{{/* The settings that running nodes cannot change in a rolling update. */}}
+{{- define "respkv.fixed" -}}
+mode {{ .Values.mode }}, TLS {{ ternary "off" "on" (empty .Values.tls.existingSecret) }}, clusterDomain {{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "respkv.labels" -}}
+app.kubernetes.io/name: respkv
+app.kubernetes.io/instance: {{ .Release.Name | toJson }}
+{{- end }}
+
+{{- define "respkv.nodeLabels" -}}
+{{ include "respkv.labels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{- define "respkv.backupLabels" -}}
+{{ include "respkv.labels" . }}
+app.kubernetes.io/component: backup
+{{- end }}
+
+{{/* One argument of a container. Kubernetes would expand $(NAME) in it, and reads $$ as $. */}}
+{{- define "respkv.argument" -}}
+{{ . | replace "$" "$$" | toJson }}
+{{- end }}
+
+{{/* A directive's value. YAML has turned yes and no into booleans, and 1000000 into 1e+06. */}}
+{{- define "respkv.directiveValue" -}}
+{{- if kindIs "string" . }}{{ . }}
+{{- else if kindIs "bool" . }}{{ ternary "yes" "no" . }}
+{{- else }}{{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* What the pods of nodes and backup have in common. */}}
+{{- define "respkv.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+priorityClassName: {{ toJson .Values.priorityClassName }}
+{{- end }}
+
+{{- define "respkv.container" -}}
+image: {{ required "set image to an image built from respkv's Dockerfile" .Values.image | toJson }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The variables with which both the server and the tools find the password and the port. */}}
+{{- define "respkv.connection" -}}
+- {name: RESPKV_REQUIREPASS_FILE, value: /etc/respkv/auth/password}
+{{- if .Values.tls.existingSecret }}
+- {name: RESPKV_PORT, value: "0"}
+- {name: RESPKV_TLS_PORT, value: "6379"}
+- {name: RESPKV_TLS_CA_CERT_FILE, value: /etc/respkv/tls/ca.crt}
+{{- end }}
+{{- end }}

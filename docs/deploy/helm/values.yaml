@@ -1,0 +1,60 @@
+# Required: an image built from the repository's Dockerfile, with its tag or digest.
+image: ""
+imagePullSecrets: [] # such as [{name: registry}]
+
+# replicated or cluster. Fixed at installation.
+mode: replicated
+
+# The first three pods bootstrap. Further pods wait for `respkv cluster add`.
+replicas: 3
+
+# Directives of respkv, such as cluster-partitions. A change restarts the pods one at a time.
+config:
+  maxmemory: 768mb # at most 40% of the memory limit, because a snapshot needs a second copy
+  maxmemory-policy: noeviction
+
+# A CPU limit would pause the node, which can cause elections.
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# The volume of each pod. Fixed at installation.
+storage:
+  size: 10Gi
+  className: "" # empty: the default class
+
+auth:
+  # A Secret with the keys password and cluster-secret. Empty: the chart generates one.
+  existingSecret: ""
+
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt. Empty: no TLS. On or off from installation.
+  existingSecret: ""
+
+backup:
+  # s3://BUCKET/PREFIX, or a directory under /backups. Empty: no backup.
+  url: ""
+  keep: 7d
+  existingSecret: "" # for S3: a Secret with the AWS_* variables
+  serviceAccountName: "" # for S3: a service account with a role, instead of keys
+  existingClaim: "" # for a directory: the PersistentVolumeClaim to mount at /backups
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+# Needs the Prometheus Operator.
+podMonitor:
+  enabled: false
+  labels: {} # those by which your Prometheus selects PodMonitors
+
+# required: at most one pod on a Kubernetes node. preferred: for test clusters with fewer nodes.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+# How long a restarted pod must be ready before a rolling update stops the next one.
+minReadySeconds: 10
+
+# The DNS domain of the Kubernetes cluster. Fixed at installation.
+clusterDomain: cluster.local
