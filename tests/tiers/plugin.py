@@ -26,6 +26,8 @@ LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/c
 # The only skips that CI accepts. Each depends on the kernel, the container or micromamba.
 ALLOWED_SKIPS = {
     "tests/backup/store/test_s3.py": "SeaweedFS is missing: install micromamba, or put weed (conda-forge: seaweedfs) on the PATH",
+    "tests/deploy/test_chart.py": "helm is missing: install micromamba, or put helm on the PATH",
+    "tests/deploy/test_hosts.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
     "tests/log/test_direct.py": "this file system takes no direct writes",
     "tests/node/frontend/test_limits.py": "mounting a file system is not allowed here",
     "tests/cluster/routing/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",

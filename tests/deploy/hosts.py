@@ -1,0 +1,116 @@
+"""The hosts of docs/deploy/README.md, and an operator who follows that page."""
+
+import shlex
+import shutil
+import subprocess
+from pathlib import Path
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from tests.deploy.machines import HOME, Machine
+from tests.deploy.pages import blocks
+from tests.deploy.service import Service
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+
+ADDRESSES = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
+SECRETS = f"{HOME}/respkv-secrets"
+_REQUESTS = "/run/systemctl"
+
+
+def step(heading: str) -> list[str]:
+    return blocks("README.md", heading)
+
+
+class Host:
+    """A machine after step 1 of the page, with stand-ins for apt-get and systemctl."""
+
+    def __init__(self, machine: Machine, wrapper: tuple[str, ...] = ()) -> None:
+        """`wrapper` is a command that runs the command of each unit."""
+        self.machine = machine
+        self.services: dict[str, Service] = {}
+        self._wrapper = wrapper
+        machine.add_program("apt-get", "true")
+        machine.add_program("systemctl", f'echo "$@" >> {_REQUESTS}')
+
+    def follow(self, script: str) -> None:
+        """Run a block of the page, and then start or restart the units that it named."""
+        self.machine.write(_REQUESTS, "")
+        self.machine.run(script)
+        for request in self.machine.path(_REQUESTS).read_text().splitlines():
+            match request.split():
+                case ["restart", "haproxy"]:
+                    self._start_haproxy()
+                case ["enable", "--now", name]:
+                    self.services[name] = Service(self.machine, name, self._wrapper)
+                    self.services[name].start()
+                    self.services[name].wait_for_start()
+                case ["restart", name]:
+                    self.services[name].stop()
+                    self.services[name].start()
+                    self.services[name].wait_for_start()
+                case _:
+                    raise AssertionError(f"unexpected: systemctl {request}")
+
+    def follow_until_it_works(self, script: str) -> None:
+        """Repeat a check, as a reader does while a service starts."""
+        failures: list[AssertionError] = []
+
+        def works() -> bool:
+            try:
+                self.follow(script)
+            except AssertionError as failure:
+                failures.append(failure)
+                return False
+            return True
+
+        wait_until(works, lambda: str(failures[-1]))
+
+    def _start_haproxy(self) -> None:
+        command = [shutil.which("haproxy"), "-db", "-f", "/etc/haproxy/haproxy.cfg"]
+        assert "WARNING" not in self.machine.run(shlex.join([*command, "-c"]))
+        with self.machine.root.with_name("haproxy.log").open("wb") as log:
+            subprocess.Popen(self.machine.command(command), stdout=log, stderr=log)
+
+
+class Deployment:
+    """Steps 2 and 3: three running nodes. `own` is the operator's and the application's host."""
+
+    def __init__(self, directory: Path, wrapper: tuple[str, ...] = ()) -> None:
+        """`wrapper` runs the units of the first node."""
+        haproxy = shutil.which("haproxy")
+        mounts = {str(Path(haproxy).parent): Path(haproxy).parent} if haproxy else {}
+        self.own = Host(Machine(directory / "own", mounts=mounts))
+        for folder in ("/etc/haproxy", "/var/lib/haproxy"):  # created by Debian's package
+            self.own.machine.path(folder).mkdir()
+        self.own.follow(*step("2. Create the secrets"))
+        self._secrets = self.own.machine.path(SECRETS)
+        self._password = (self._secrets / "password").read_text().strip()
+        self.nodes = [
+            Host(Machine(directory / address, address), wrapper if address == ADDRESSES[0] else ())
+            for address in ADDRESSES
+        ]
+        start, check = step("3. Start the nodes")
+        for node in self.nodes:
+            shutil.copytree(self._secrets, node.machine.path(SECRETS))
+            node.follow(start)
+        self.nodes[0].follow_until_it_works(check)
+
+    def application(self) -> redis.Redis:
+        """Return a plain client of HAProxy's address, without timeouts or retries."""
+        return redis.Redis.from_url(
+            f"redis://:{self._password}@127.0.0.1:6379",
+            socket_timeout=None,
+            retry=Retry(NoBackoff(), 0),
+        )
+
+    def client_of(self, node: Host) -> redis.Redis:
+        """Return a client of one node, which verifies the node's certificate and address."""
+        return redis.Redis.from_url(
+            f"rediss://:{self._password}@{node.machine.address}:6379",
+            ssl_ca_certs=str(self._secrets / "ca.crt"),
+            ssl_check_hostname=True,
+            socket_timeout=WAIT_TIMEOUT_SECONDS,
+            retry=Retry(NoBackoff(), 0),
+        )

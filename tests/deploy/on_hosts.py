@@ -1,0 +1,175 @@
+"""Follows docs/deploy/README.md, and fails the leader under an application behind HAProxy."""
+
+import contextlib
+import signal
+import ssl
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import httpx
+import redis
+import yaml
+
+from tests.deploy.hosts import Deployment, Host, step
+from tests.deploy.pages import DEPLOY
+from tests.deploy.writer import ERRORS, Writer, assert_stored
+from tests.harness.wait import TimedOut, wait_until
+
+FAILOVER_SECONDS_MAX = 3.0
+_POLL_SECONDS = 0.1
+
+Fault = Callable[[Host, list[Host]], contextlib.AbstractContextManager[None]]
+
+
+@contextlib.contextmanager
+def killed(leader: Host, _: list[Host]) -> Iterator[None]:
+    service = leader.services["respkv"]
+    service.process.kill()
+    service.process.wait()
+    yield
+    service.start()
+
+
+@contextlib.contextmanager
+def frozen(leader: Host, _: list[Host]) -> Iterator[None]:
+    """Only the server stops: its HTTP process still accepts HAProxy's checks."""
+    leader.services["respkv"].process.send_signal(signal.SIGSTOP)
+    yield
+    leader.services["respkv"].process.send_signal(signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def cut_off(leader: Host, _: list[Host]) -> Iterator[None]:
+    leader.machine.set_connected(False)
+    yield
+    leader.machine.set_connected(True)
+
+
+@contextlib.contextmanager
+def cut_off_from_its_peers(leader: Host, followers: list[Host]) -> Iterator[None]:
+    """HAProxy still reaches the leader, so only readiness shows the fault."""
+
+    def set_links(are_up: bool) -> None:
+        leader.machine.set_reaches([each.machine for each in followers], are_up)
+        for follower in followers:
+            follower.machine.set_reaches([leader.machine], are_up)
+
+    set_links(False)
+    yield
+    set_links(True)
+
+
+def _connect_to(deployment: Deployment, node: Host) -> redis.Redis:
+    """Return an application that HAProxy has connected to this node."""
+    client = deployment.application()
+
+    def is_there() -> bool:
+        with contextlib.suppress(*ERRORS):
+            if client.client_info()["laddr"] == f"{node.machine.address}:6379":
+                return True
+        client.close()
+        time.sleep(_POLL_SECONDS)
+        return False
+
+    wait_until(is_there)
+    return client
+
+
+def _leader(deployment: Deployment) -> Host:
+    """Wait until all nodes are ready, and return the leader."""
+    leaders: list[Host] = []
+
+    def are_ready() -> bool:
+        leaders.clear()
+        for node in deployment.nodes:
+            with deployment.client_of(node) as client:
+                try:
+                    fields = client.info("respkv", "replication")
+                except ERRORS:
+                    fields = {}
+            if not fields.get("ready"):
+                time.sleep(_POLL_SECONDS)
+                return False
+            if fields["role"] == "master":
+                leaders.append(node)
+        return len(leaders) == 1
+
+    wait_until(are_ready)
+    return leaders[0]
+
+
+def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
+    """Time a client of the leader and one of a follower; return the keys that they wrote.
+
+    The result is empty if the leader changed before the fault could begin.
+    """
+    leader = _leader(deployment)
+    followers = [node for node in deployment.nodes if node is not leader]
+    with (
+        _connect_to(deployment, leader) as of_leader,
+        _connect_to(deployment, followers[0]) as of_follower,
+        Writer(of_leader) as first,
+        Writer(of_follower) as second,
+    ):
+        wait_until(lambda: first.keys and second.keys)
+        with deployment.client_of(leader) as client:
+            if client.role()[0] != b"master":  # leadership has returned to the preferred node
+                return []
+        with fault(leader, followers):
+            in_effect = time.monotonic()
+            writers = first, second
+            wait_until(lambda: all(each.seconds_to_write(in_effect) for each in writers))
+    pauses = [each.seconds_to_write(in_effect) for each in writers]
+    result = (
+        f"leader {fault.__name__.replace('_', ' ')}: its client wrote again after {pauses[0]:.2f} s,"
+        f" a follower's after {pauses[1]:.2f} s and {len(second.errors)} errors"
+    )
+    print(result, flush=True)
+    if max(pauses) > FAILOVER_SECONDS_MAX:
+        raise TimedOut(result)
+    return first.keys + second.keys
+
+
+def _scrape(host: Host) -> list[str]:
+    """Return the metrics of each target, requested as prometheus.yml says."""
+    config = yaml.safe_load((DEPLOY / "hosts/prometheus.yml").read_text())
+    assert all(host.machine.path(file).exists() for file in config["rule_files"])
+    (job,) = config["scrape_configs"]
+    token = host.machine.path(job["authorization"]["credentials_file"]).read_text().strip()
+    context = ssl.create_default_context(cafile=host.machine.path(job["tls_config"]["ca_file"]))
+    pages = []
+    with httpx.Client(verify=context, trust_env=False, timeout=30) as client:
+        for target in job["static_configs"][0]["targets"]:
+            url = f"{job['scheme']}://{target}/metrics"
+            assert client.get(url).status_code == 401
+            pages.append(client.get(url, headers={"Authorization": f"Bearer {token}"}).text)
+    return pages
+
+
+def run(directory: Path) -> None:
+    deployment = Deployment(directory)
+    first = deployment.nodes[0]
+    start_backup, verify_backup = step("5. Back up")
+    deployment.own.follow(*step("4. Give applications one address"))
+    first.follow(start_backup)
+    deployment.own.follow(*step("6. Monitor"))
+    keys = []
+    for fault in (killed, frozen, cut_off, cut_off_from_its_peers):
+        while not (written := _fail_leader(deployment, fault)):
+            pass
+        keys += written
+        if first.services["respkv-backup"].process.poll() is not None:  # Restart=always
+            first.services["respkv-backup"].start()
+    _leader(deployment)
+    pages = _scrape(deployment.own)
+    assert all("\nredis_up 1" in page for page in pages)
+    assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)
+    first.services["respkv-backup"].stop()
+    first.follow(verify_backup)
+    first.services["respkv"].reload()
+    for block in step("Maintenance"):
+        first.follow(block)
+    with deployment.client_of(first) as client:
+        assert_stored(client, keys)
+    print(f"all {len(keys)} acknowledged writes are stored", flush=True)

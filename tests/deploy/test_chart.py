@@ -1,0 +1,134 @@
+"""Renders the Helm chart. `python -m tests.deploy kubernetes` also installs and runs it."""
+
+import json
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from respkv.cli.server import parse_arguments
+from tests.deploy.pages import DEPLOY, blocks
+from tests.deploy.pod import expand
+from tests.deploy.programs import find_program
+
+pytestmark = pytest.mark.system
+
+HOSTILE = "$(POD_NAME) $$ $HOME `id`; '\" {{ .Release.Name }} \\ é #\nkind: Secret"
+
+Render = Callable[..., dict[str, Any]]
+
+
+class Refused(Exception):
+    """helm did not render the chart."""
+
+
+@pytest.fixture(scope="module")
+def render() -> Render:
+    """Return a function from values to the chart's objects, by kind/name."""
+    helm = find_program("helm")
+    if helm is None:
+        pytest.skip("helm is missing: install micromamba, or put helm on the PATH")
+
+    def render(release: str = "respkv", **values: Any) -> dict[str, Any]:
+        command = [helm, "template", release, DEPLOY / "helm", "--namespace=shop", "--values=-"]
+        given = json.dumps({"image": "respkv:test", **values})
+        done = subprocess.run(command, input=given, capture_output=True, text=True)
+        if done.returncode:
+            raise Refused(done.stderr)
+        objects = filter(None, yaml.safe_load_all(done.stdout))
+        return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
+
+    return render
+
+
+def container_of(workload: dict[str, Any]) -> dict[str, Any]:
+    return workload["spec"]["template"]["spec"]["containers"][0]
+
+
+def server_arguments(objects: dict[str, Any], pod: str, tmp_path: Path) -> list[str]:
+    """Run a pod's start script with a `respkv` that prints its peers and its arguments."""
+    container = container_of(objects["StatefulSet/respkv"])
+    (tmp_path / "respkv").write_text('#!/bin/sh\nprintf "%s\\0" "$RESPKV_CLUSTER_PEERS" "$@"\n')
+    (tmp_path / "respkv").chmod(0o755)
+    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    for variable in container["env"]:
+        variables[variable["name"]] = expand(variable.get("value", pod), variables)
+    words = [expand(word, variables) for word in container["command"] + container["args"]]
+    assert words[:2] == ["tini", "--"]
+    output = subprocess.run(words[2:], env=variables, capture_output=True, check=True).stdout
+    peers, subcommand, *arguments = output.decode().split("\0")[:-1]
+    assert subcommand == "server"
+    return [f"--cluster-peers={peers}", *arguments]
+
+
+def test_the_example_of_the_manual_has_all_objects(render: Render) -> None:
+    objects = render(**yaml.safe_load(*blocks("kubernetes.md", "Install", "yaml")))
+    assert sorted(objects) == [
+        "Deployment/respkv-backup", "PodDisruptionBudget/respkv", "PodMonitor/respkv",
+        "Secret/respkv", "Service/respkv", "Service/respkv-nodes", "StatefulSet/respkv",
+    ]  # fmt: skip
+    selector = objects["Service/respkv"]["spec"]["selector"]
+    assert objects["StatefulSet/respkv"]["spec"]["template"]["metadata"]["labels"] == selector
+    backup = objects["Deployment/respkv-backup"]["spec"]["template"]["metadata"]["labels"]
+    assert not selector.items() <= backup.items()
+
+
+@pytest.mark.parametrize(
+    ("mode", "pod", "peers"), [("replicated", 1, [0, 1, 2]), ("cluster", 10, [0, 1, 2, 10])]
+)
+def test_the_server_accepts_a_pods_options(
+    render: Render, tmp_path: Path, mode: str, pod: int, peers: list[int]
+) -> None:
+    directives = {"maxmemory": 1 << 30, "replica-reads": True, "latency-tracking": False}
+    objects = render(mode=mode, config=directives)
+    arguments = server_arguments(objects, f"respkv-{pod}", tmp_path)
+    config = parse_arguments([each for each in arguments if "secret-file" not in each])
+    assert {name: config[name] for name in directives} == directives
+    assert config["cluster-enabled"] == (mode == "cluster")
+    names = [f"respkv-{number}.respkv-nodes.shop.svc.cluster.local" for number in peers]
+    assert config["cluster-peers"] == tuple((name, 6379) for name in names)
+
+
+def test_values_stay_text(render: Render, tmp_path: Path) -> None:
+    objects = render(
+        image=HOSTILE,
+        config={"logfile": HOSTILE},
+        podAnnotations={"note": HOSTILE},
+        backup={"url": f"s3://{HOSTILE}", "keep": HOSTILE, "existingSecret": "123"},
+    )
+    assert f"--logfile={HOSTILE}" in server_arguments(objects, "respkv-0", tmp_path)
+    template = objects["StatefulSet/respkv"]["spec"]["template"]
+    assert template["metadata"]["annotations"] == {"note": HOSTILE}
+    backup = container_of(objects["Deployment/respkv-backup"])
+    assert backup["image"] == HOSTILE
+    assert backup["envFrom"] == [{"secretRef": {"name": "123"}}]
+    arguments = [expand(word, {"POD_NAME": "expanded"}) for word in backup["args"]]
+    assert arguments == ["backup", "follow", f"s3://{HOSTILE}", f"--keep={HOSTILE}"]
+
+
+def test_an_existing_secret_replaces_the_generated_one(render: Render) -> None:
+    objects = render("true", auth={"existingSecret": "mine"})
+    assert not [name for name in objects if name.startswith("Secret/")]
+    nodes = objects["StatefulSet/true-respkv"]
+    assert nodes["metadata"]["labels"]["app.kubernetes.io/instance"] == "true"
+    assert '"secretName": "mine"' in json.dumps(nodes)
+
+
+@pytest.mark.parametrize(
+    ("values", "reason"),
+    [
+        ({"image": ""}, "set image"),
+        ({"replicas": 2}, "replicas"),
+        ({"replicaCount": 5}, "replicaCount"),
+        ({"config": {"requirepass": "secret"}}, "remove config.requirepass"),
+        ({"backup": {"url": "/backups/a"}}, "set backup.existingClaim"),
+        ({"backup": {"url": "/tmp/a", "existingClaim": "a"}}, "url"),
+    ],
+    ids=str,
+)
+def test_unusable_values_are_refused(render: Render, values: dict[str, Any], reason: str) -> None:
+    with pytest.raises(Refused, match=reason):
+        render(**values)

@@ -1,0 +1,32 @@
+"""The deployment on three hosts, as docs/deploy/README.md describes it."""
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.deploy.__main__ import TIMED_OUT
+from tests.deploy.machines import ISOLATED
+from tests.deploy.pages import DEPLOY
+from tests.harness.wait import TimedOut
+from tests.manual.generated import ROOT
+
+
+@pytest.mark.system
+def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() -> None:
+    has_tools = all(map(shutil.which, ("ip", "setpriv", "unshare", "nsenter")))
+    if not has_tools or subprocess.run([*ISOLATED, "true"]).returncode:
+        pytest.skip("network namespaces are not allowed here, or ip (iproute2) is missing")
+    command = [sys.executable, "-m", "tests.deploy", "hosts"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    print(done.stdout, done.stderr)
+    if done.returncode == TIMED_OUT:
+        raise TimedOut("see the output")
+    assert done.returncode == 0
+
+
+def test_both_units_have_the_same_sandbox() -> None:
+    units = sorted(DEPLOY.glob("hosts/*.service"))
+    first, second = [unit.read_text().split("\nUMask=")[1] for unit in units]
+    assert first == second

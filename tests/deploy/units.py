@@ -1,0 +1,72 @@
+"""Checks the systemd units without running systemd: by its analyzer, and by tracing respkv."""
+
+import os
+import re
+import signal
+from pathlib import Path
+
+from tests.deploy.hosts import Deployment, step
+from tests.deploy.machines import output_of
+from tests.deploy.service import Service
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+
+EXPOSURE_MAX = 20  # on systemd-analyze's scale, where 100 is a service without a sandbox
+# glibc asks the kernel for the host's addresses to sort a name's addresses, and copes without them.
+OPTIONAL_FAMILIES = {"AF_NETLINK"}
+_TRACE = ("strace", "--follow-forks", "--output-append-mode", "--output=/tmp/trace")
+
+
+def _system_calls(name: str) -> set[str]:
+    """Return the system calls of a group such as @system-service."""
+    if not name.startswith("@"):
+        return {name}
+    listed = output_of(["systemd-analyze", "syscall-filter", name])
+    return set().union(*map(_system_calls, re.findall(r"^ +([@\w-]+)$", listed, re.MULTILINE)))
+
+
+def _allowed_calls(service: Service) -> set[str]:
+    allowed: set[str] = set()
+    for line in service.unit["SystemCallFilter"]:
+        calls = set().union(*map(_system_calls, line.removeprefix("~").split()))
+        allowed = allowed - calls if line.startswith("~") else allowed | calls
+    return allowed
+
+
+def _check_trace(trace: str, service: Service) -> None:
+    used = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
+    assert {"fdatasync", "execve"} <= used
+    assert "O_DIRECT" in trace
+    assert used - _allowed_calls(service) == set()
+    families = set(re.findall(r" socket\((\w+)", trace)) - OPTIONAL_FAMILIES
+    assert families <= set(service.unit["RestrictAddressFamilies"][0].split())
+    refused = r"PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC|CLONE_NEW| shm(?:get|at)\("
+    assert re.findall(rf"^.*(?:{refused}).*$", trace, re.MULTILINE) == []
+    print(f"the sandbox allows all {len(used)} system calls that were traced", flush=True)
+
+
+def run(directory: Path) -> None:
+    deployment = Deployment(directory, _TRACE)
+    host = deployment.nodes[0]
+    start_backup, verify_backup = step("5. Back up")
+    host.follow(start_backup)
+    with deployment.client_of(host) as client:
+        assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
+        client.config_set("snapshot-log-bytes", "1mb")  # starts a snapshot at a low priority
+        for _ in range(4):
+            client.set("large", bytes(1 << 20))
+        trace = host.machine.path("/tmp/trace")
+        wait_until(lambda: client.info("persistence")["rdb_saves"])
+        assert client.save()
+    host.follow_until_it_works(verify_backup)
+    for name, service in reversed(host.services.items()):
+        tracer = service.process.pid
+        traced = Path(f"/proc/{tracer}/task/{tracer}/children").read_text().split()[0]
+        os.kill(int(traced), signal.SIGTERM)
+        assert service.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+        path = f"/etc/systemd/system/{name}.service"
+        assert host.machine.run(f"systemd-analyze verify {path}") == ""
+        security = f"systemd-analyze security --offline=true --threshold={EXPOSURE_MAX} {path}"
+        print(host.machine.run(security).splitlines()[-1], flush=True)
+    assert "setpriority(" in trace.read_text()
+    for service in host.services.values():
+        _check_trace(trace.read_text(), service)
