@@ -302,7 +302,7 @@ class Replica(WritePath):
         if self._forwarder is not None and self._forwarder.arrived:
             self._forwarder.queue_arrived(self)
         if self.proposals.current.items and not keeps_collecting:
-            self._seal_batch()
+            self._seal_batch(may_run_scripts=True)
             self.resolve_unproposed()
 
     def _awaits_speculation(self) -> bool:

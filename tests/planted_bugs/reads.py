@@ -39,6 +39,13 @@ BUGS = [
         share="scripts",
     ),
     PlantedBug(
+        "scripts start while a round of reads is served",
+        "replica/core/base.py",
+        [("self.leading_term and not may_run_scripts:", "self.leading_term and False:")],
+        test="tests/cluster/failover/test_dirty_reads.py::"
+        "test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round",
+    ),
+    PlantedBug(
         "streamed reply reads a discarded keyspace",
         "node/frontend/connection.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],

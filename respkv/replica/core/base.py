@@ -224,11 +224,16 @@ class ReplicaBase(LogClient):
         self.proposals.current.log(encode_command(argv))
         self.join_batch(None, command.handler, [argv], LOGGED)
 
-    def _seal_batch(self) -> Batch:
-        """Queue the current batch, propose it if possible, and return the new current batch."""
+    def _seal_batch(self, may_run_scripts: bool = False) -> Batch:
+        """Queue the current batch, propose it if possible, and return the new current batch.
+
+        Scripts otherwise wait for `flush`. A submission may come from a caller that goes on to read
+        the keyspace, so it must not leave uncommitted writes there.
+        """
         batch = self.proposals.seal()
-        # A batch of LOCAL items needs no entry: it only waits for the batches before it.
-        if batch.needs_entry():
+        if batch.is_speculative and self.leading_term and not may_run_scripts:
+            self.proposals.has_unproposed = True
+        elif batch.needs_entry():  # a batch of LOCAL items only waits for the batches before it
             self.propose_in_order(batch)
         self.log_writer.touch(self)
         return self.proposals.current

@@ -2,8 +2,10 @@
 
 import pytest
 
+from respkv.replica.core import writes
 from respkv.wire.streamed_reply import LONG_ITEMS
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+from tests.harness.text_client import InlineClient
 
 SET_DIRTY = ("EVAL", "return redis.call('SET', KEYS[1], 'dirty')", "1", "{k}")
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 'dirty' end)"
@@ -76,3 +78,25 @@ def test_a_function_that_is_not_committed_cannot_be_called(cluster: SimulatedClu
     leader.resume()
     cluster.advance(0.05)
     assert str(leader.call("FCALL", "f", "0")) == "ERR Function not found"
+
+
+def test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """WATCH releases a pipeline that fills an entry. Hung disks keep it uncommitted."""
+    with SimulatedReplicatedCluster() as nodes:
+        monkeypatch.setattr(writes, "ENTRY_BYTES_MAX", 200)
+        leader = nodes.leader()
+        with InlineClient(leader) as writer, InlineClient(leader) as reader:
+            assert (writer("SET x old"), reader("GET x")) == (b"OK", b"old")
+            for follower in nodes.followers():
+                follower.hang_disk(1)
+            leader.pause()  # so that both reads arrive in one turn
+            script = "EVAL \"return redis.call('SET', 'x', 'new')\" 0"
+            writer.send("WATCH a", script, "SET a 1", f"SET b {'b' * 200}")
+            nodes.advance(0.01)
+            reader.send("GET x")
+            nodes.advance(0.01)
+            leader.resume()
+            assert reader.reply() == b"old"
+            assert [writer.reply() for _ in range(4)] == [b"OK"] * 4
