@@ -737,6 +737,7 @@ class Replica(WritePath):
         self.keyspaces_replaced += 1
         self.notify_changes(None)
         self.applied_index, self.applied_term = index, term
+        self.read_queue.forget_served()
         self._committed.clear()
         self.poison.moved_to(index)
         self.poison.marks[DIVERGED] = 0

@@ -53,6 +53,10 @@ class ReadIndexQueue:
         """Return whether a round that began after this input arrived has been served."""
         return 0 < input_serial <= self._served_inputs and applied_index >= self._served_index
 
+    def forget_served(self) -> None:
+        """Make the served rounds cover nothing, because the replica may apply entries again."""
+        self._served_inputs = 0
+
     def round_began(self, number: int, inputs: int) -> None:
         """Put all reads queued so far into this round."""
         self._open.append(
