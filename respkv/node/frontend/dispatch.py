@@ -52,7 +52,7 @@ ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
 FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 # These commands read keyspaces directly, so they wait while a keyspace holds uncommitted writes.
 READS_KEYSPACES: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
-AHEAD_SECONDS: Final = 0.001  # retry interval of READS_KEYSPACES commands
+RETRY_SECONDS: Final = 0.001  # see `_retry_soon`
 LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 _clock: Final = perf_counter  # compiled code would look it up each time
@@ -256,6 +256,9 @@ class Dispatcher(Session):
                 self._wait_until_answered(command, argv)
             else:
                 self.multi.execute(self, argv)
+        elif self.awaited_message and name.endswith(b"SUBSCRIBE"):
+            # Its earlier messages must find the subscriptions that it had when it sent them.
+            self._retry_soon(command, argv)
         elif (
             command.flags & (CONNECTION | SCRIPT)
             and name != b"MULTI"
@@ -299,8 +302,7 @@ class Dispatcher(Session):
         elif name == b"WATCH":
             node.router.submit_watch(self, self.multi.watches, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
-            self._defer(command, argv)
-            node.call_later(AHEAD_SECONDS, self.resume)
+            self._retry_soon(command, argv)
         else:
             began = _clock()
             reply = execute(command.handler, self, argv)
@@ -318,6 +320,11 @@ class Dispatcher(Session):
         """
         self._defer(command, argv)
         self.call_when_answered(lambda: None)
+
+    def _retry_soon(self, command: Command, argv: Argv) -> None:
+        """Defer a command that waits for a state which ends shortly, and without a notification."""
+        self._defer(command, argv)
+        self.node.call_later(RETRY_SECONDS, self.resume)
 
     def _defer(self, command: Command, argv: Argv) -> None:
         """Put a command back, so that `resume` dispatches it as if it had just arrived."""

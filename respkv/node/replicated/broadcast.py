@@ -27,7 +27,6 @@ from respkv.wire.run import Argv
 
 STATE_TICKS: Final = 10  # interval of the STATE messages, by which a node detects missed updates
 PAUSE_RETRY_SECONDS: Final = 0.05  # while there is no leader
-SUBSCRIBE_RETRY_SECONDS: Final = 0.001  # while the client's own messages are on their way
 
 # RPCs between nodes, in addition to the broadcast commands below.
 GET_SCRIPT: Final = b"SCRIPT-TEXT"
@@ -145,12 +144,6 @@ class Broadcaster:
         """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:
             return is_evalsha(command) and self._fetch_script(client, command, argv)
-        if client.awaited_message and command.name.endswith(b"SUBSCRIBE"):
-            # Its earlier messages must find the subscriptions that it had when it sent them.
-            self._node.command_stats.call(command.display_name, -1)
-            client.wait_with([argv])
-            self._node.call_later(SUBSCRIBE_RETRY_SECONDS, client.resume)
-            return True
         combine = BROADCAST_COMMANDS.get(command.name)
         if combine is None or client.transaction is not None:
             return False

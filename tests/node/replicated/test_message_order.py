@@ -132,6 +132,16 @@ def test_a_client_does_not_hear_what_it_published_before_subscribing(
     assert received(group, client) == []
 
 
+def test_monitor_shows_a_subscription_that_waits_once(group: SimulatedReplicatedCluster) -> None:
+    follower = group.followers()[0]
+    group.delay(follower, group.leader(), 0.05)
+    monitor = follower.raw_client()
+    monitor.call("MONITOR")
+    follower.pipeline("PUBLISH news early", "SUBSCRIBE news", "PING")
+    names = [line.split(b'"')[1] for line in monitor.replies(3)]
+    assert names == [b"PUBLISH", b"SUBSCRIBE", b"PING"]
+
+
 def test_a_frozen_follower_delays_nobody_and_keeps_the_order(
     group: SimulatedReplicatedCluster,
 ) -> None:
