@@ -510,6 +510,7 @@ _OPTIONS: Final = (
         True,
         "role that INFO and ROLE report in replicated mode; master makes every node look like a "
         "master without replicas, for clients that check the role behind a load balancer",
+        is_shared=True,
     ),
     Option(
         "sentinel-port",

@@ -137,6 +137,9 @@ class ClusterService(Protocol):
     def shares_settings(self) -> bool:
         """Whether CONFIG SET goes through the log: false only before `respkv cluster upgrade`."""
 
+    def members_without_password(self) -> list[str]:
+        """Return the ids of the members that are not known to be configured with `requirepass`."""
+
     def change_settings(self, change: SettingsChange) -> None:
         """Commit a change of shared options for all nodes. The node must have finished loading."""
 

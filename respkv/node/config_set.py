@@ -36,7 +36,7 @@ _TOO_MANY_CLIENTS: Final = (
 )
 _NOTHING_SHARED: Final = b"ERR no option is shared in standalone mode, or before 'respkv cluster upgrade': use CONFIG SET"
 _WOULD_OPEN: Final = (
-    b"ERR this node is configured without a password: configure one and restart the node, or "
+    b"ERR node %b is configured without a password: configure one and restart that node, or "
     b"remove the password with CONFIG SET requirepass ''"
 )
 
@@ -76,14 +76,15 @@ def set_options(session: Connection, words: Argv) -> Reply:
 def set_options_in_transaction(session: Connection, words: Argv) -> Reply:
     """Change options inside EXEC: on this node at once, and on the others before EXEC's reply.
 
-    The reply is already computed when the commit fails, so the client is closed instead.
+    The reply is already computed when the commit fails, so the client is closed instead. A shared
+    password changes only with the commit: undoing it could leave the node without one.
     """
     node, changes = session.node, _parse(session, words)
     cluster = _cluster_for(node, changes)
     texts = _check(node, changes)
-    _set_here(node, changes)
     if cluster is None:
-        return OK
+        return _set_here(node, changes)
+    _set_here(node, [change for change in changes if change.name != PASSWORD])
 
     def prepare() -> Argv:
         _check_connected(session)
@@ -91,14 +92,14 @@ def set_options_in_transaction(session: Connection, words: Argv) -> Reply:
 
     def done(reply: Reply) -> None:
         if reply is OK:
-            session.release_replies()
+            session.end_hold()
             return
         reason = to_text(reply.text) if isinstance(reply, CommandError) else "unknown outcome"
         logger.warning("closed %s, whose CONFIG SET inside MULTI failed: %s", session.peer, reason)
-        node.settings.apply(list(texts))
+        node.settings.apply([name for name in texts if name != PASSWORD])
         session.close_unknown()
 
-    session.hold_replies()
+    session.hold_output()
     cluster.change_settings(SettingsChange(prepare, done, _password_in(changes)))
     return OK
 
@@ -112,25 +113,26 @@ def set_local_options(session: Connection, words: Argv) -> Reply:
 
 def reset_options(session: Connection, words: Argv) -> Reply:
     """Return every node to its configured values of these shared options."""
-    node = session.node
+    node, cluster = session.node, session.node.cluster
     names = []
     for word in words:
         option = option_of(word.decode(errors="replace"))
         if option is None or not option.is_shared:
             raise CommandError(b"ERR '%b' is not an option that the nodes share" % quoted(word))
         names.append(option.name)
-    if node.cluster is None or not node.cluster.shares_settings:
+    if cluster is None or not cluster.shares_settings:
         raise CommandError(_NOTHING_SHARED)
     if node.loading:
         raise CommandError(node.readiness.loading_error)
 
     def prepare() -> Argv:
-        config = node.config
-        if PASSWORD in names and config.password_hash and not config.configured.get(PASSWORD):
-            raise CommandError(_WOULD_OPEN)
+        if PASSWORD in names and node.config.password_hash:
+            without = cluster.members_without_password()
+            if without:
+                raise CommandError(_WOULD_OPEN % without[0].encode())
         return node.settings.reset_command(names)
 
-    return _commit(session, node.cluster, prepare, lambda: None, "")
+    return _commit(session, cluster, prepare, lambda: None, "")
 
 
 def shared_options(node: Node) -> Reply:
@@ -309,7 +311,9 @@ def _commit(
             session.close_unknown()
             return
         # In cluster mode, TRYAGAIN may also follow the commit.
-        if isinstance(reply, CommandError) and not reply.text.startswith(b"TRYAGAIN"):
+        if isinstance(reply, CommandError) and not (
+            node.in_cluster_mode and reply.text.startswith(b"TRYAGAIN")
+        ):
             refused()
         if session.id in node.clients:
             node.router.answer(session, reply)

@@ -140,6 +140,13 @@ class SharedSettings:
             self._save()
 
     def _adopt(self, state: Settings) -> None:
+        # A log that was not synced may have lost a change, such as a password, which the file kept.
+        for key, version in self.state.changed_at.items():
+            if version > state.changed_at.get(key, 0):
+                state.changed_at[key] = version
+                state.values.pop(key, None)
+                if key in self.state.values:
+                    state.values[key] = self.state.values[key]
         before, self.state = self.state.changed_at, state
         changed = []
         for name in SHARED:

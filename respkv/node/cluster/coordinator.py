@@ -638,6 +638,13 @@ class ClusterCoordinator:
             return self.view.semantics >= SETTINGS_SEMANTICS
         return not self.membership.is_confirmed or self.membership.semantics >= SETTINGS_SEMANTICS
 
+    def members_without_password(self) -> list[str]:
+        """Return the ids of the members that are not known to be configured with `requirepass`."""
+        own = {"requirepass": self.node.config.configured.get("requirepass")}
+        known = self.membership.peers | {self.membership.node_id: own}
+        ids = [member.node_id for member in self.members().values()]
+        return [node_id for node_id in ids if not known.get(node_id, {}).get("requirepass")]
+
     def change_settings(self, change: SettingsChange) -> None:
         """Commit a change of shared options for all nodes."""
         self._settings_sync.change(change)

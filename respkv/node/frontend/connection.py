@@ -57,7 +57,10 @@ class Connection(Dispatcher):
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._transport: Any = None
         self._writer: SocketWriter | None = None
-        self._withheld: list[tuple[int, bytes]] = []  # output, and the message that it waits for
+        # Output that waits for the end of all holds, and for the leader to order its message.
+        self._withheld: list[tuple[int, bytes]] = []
+        self._holds = 0  # see `hold_output`
+        self._ordered_message = 0  # the client's last message that the leader has ordered
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
         self._streamed = StreamedOutput(node)
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
@@ -68,7 +71,6 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._when_answered: Callable[[], None] | None = None
-        self._reply_holds = 0  # see `hold_replies`
 
     # --- asyncio -----------------------------------------------------------------------------
 
@@ -263,7 +265,7 @@ class Connection(Dispatcher):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
-        is_held = self._reply_holds > 0 or self.awaited_message != 0
+        is_held = self._holds > 0 or self.awaited_message != 0
         return not (is_held or self._streamed.is_pending) and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
@@ -293,6 +295,7 @@ class Connection(Dispatcher):
         self._when_answered = None
         self.multi.end(self)
         self.replies.clear()
+        self._withheld.clear()
         self._streamed.discard()
         self.node.forget(self)
         if self.blocked is not None:
@@ -366,8 +369,6 @@ class Connection(Dispatcher):
         """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
-        if self._reply_holds:
-            return
         if self._streamed.is_pending:
             self._begin_long()
             return
@@ -378,33 +379,38 @@ class Connection(Dispatcher):
         self.replies.clear()
         self._write(data)
 
-    def hold_replies(self) -> None:
-        """Send nothing until `release_replies`: a command inside EXEC is not complete yet."""
-        self._reply_holds += 1
+    def hold_output(self) -> None:
+        """Withhold all output until `end_hold`: a command inside EXEC is not complete yet.
 
-    def release_replies(self) -> None:
-        """End one `hold_replies`."""
-        self._reply_holds -= 1
-        self.send_replies()
+        If the connection closes first, that output is never sent.
+        """
+        self._holds += 1
+
+    def end_hold(self) -> None:
+        """End one `hold_output`."""
+        self._holds -= 1
+        self.release_output(self._ordered_message)
 
     def release_output(self, message: int) -> None:
         """Send the output that was withheld until the leader had ordered this message."""
-        withheld, awaited = self._withheld, self.awaited_message
-        count = 0
-        while count < len(withheld) and withheld[count][0] <= message:
+        self._ordered_message = max(self._ordered_message, message)
+        if self.awaited_message <= message:
+            self.awaited_message = 0
+        withheld, count = self._withheld, 0
+        while count < len(withheld) and withheld[count][0] <= self._ordered_message:
             count += 1
-        self.awaited_message = 0
-        if count:
+        if count and not self._holds:
             data = b"".join([output for _, output in withheld[:count]])
             del withheld[:count]
-            self._write(data)
-        if awaited > message:
-            self.awaited_message = awaited
+            self._send(data)
 
     def _write(self, data: bytes) -> None:
-        if self.awaited_message:
+        if self.awaited_message or self._holds:
             self._withheld.append((self.awaited_message, data))
-            return
+        else:
+            self._send(data)
+
+    def _send(self, data: bytes) -> None:
         if self._writer is None or not self._writer.send(data):
             return
         self.node.output_bytes += len(data)

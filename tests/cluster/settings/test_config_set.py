@@ -77,6 +77,14 @@ def test_exec_replies_once_every_node_has_the_option(cluster: SimulatedCluster) 
     assert values(cluster, "timeout") == ["80"] * 3
 
 
+def test_exec_waits_for_both_its_option_and_its_message() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        lines = "PUBLISH a 1", "MULTI", "CONFIG SET timeout 70", "PUBLISH a 2", "EXEC"
+        replies = cluster.followers()[0].pipeline(*lines, "PUBLISH a 3", "QUIT")
+        assert replies == [0, b"OK", b"QUEUED", b"QUEUED", [b"OK", 0], 0, b"OK"]
+        assert values(cluster, "timeout") == ["70"] * 3
+
+
 def test_without_a_quorum_only_this_node_can_be_changed(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     cluster.cut(node)
@@ -104,11 +112,12 @@ def test_exec_is_not_acknowledged_if_its_option_cannot_be_committed() -> None:
         assert values(cluster, "timeout") == ["0"] * 3
 
 
-def test_a_refused_commit_undoes_the_options_of_the_node_too() -> None:
+@pytest.mark.parametrize("error", ["MISCONF the disk is full", "TRYAGAIN nothing was changed"])
+def test_a_refused_commit_undoes_the_options_of_the_node_too(error: str) -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()
-        leader.machine.node.replica.refusals.refuse_writes(b"MISCONF the disk is full")
-        assert call(leader, "CONFIG SET loglevel debug timeout 70").startswith("MISCONF")
+        leader.machine.node.replica.refusals.refuse_writes(error.encode())
+        assert call(leader, "CONFIG SET loglevel debug timeout 70") == error
         assert (
             values(cluster, "loglevel") + values(cluster, "timeout") == ["notice"] * 3 + ["0"] * 3
         )

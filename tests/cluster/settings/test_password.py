@@ -1,5 +1,6 @@
 """A password that CONFIG SET shares, and the rotation that docs/security.md describes."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -80,6 +81,55 @@ def test_a_restart_changes_the_password_but_never_removes_it() -> None:
         assert node.pipeline("AUTH third", ("CONFIG", "SET", "requirepass", ""))[1] == b"OK"
         restart(node, requirepass=None)
         assert accepted(cluster, "") == [True] * 3
+
+
+def test_a_reset_leaves_no_node_without_a_password() -> None:
+    def configure_and_reset(node: SimulatedNode) -> object:
+        restart(node, requirepass="own")
+        cluster.advance(4)
+        member = node.machine.member  # simulated links have no handshake
+        introduction = json.loads(member._introduction())
+        first.machine.member.membership.persist_peer(member.membership.node_id, introduction)
+        return call(first, "RESPKV.CONFIG RESET requirepass", "own")
+
+    with SimulatedReplicatedCluster() as cluster:
+        first, second, last = cluster.nodes
+        assert call(first, "CONFIG SET requirepass shared") == b"OK"
+        restart(first, requirepass="own")
+        refusal = f"{last.machine.member.membership.node_id} is configured without a password"
+        assert refusal in str(configure_and_reset(second))
+        assert accepted(cluster, "") == [False] * 3
+        assert configure_and_reset(last) == b"OK"
+        assert accepted(cluster, "own") == [True] * 3
+
+
+def test_a_transaction_changes_the_password_only_if_that_commits() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader, (node, _) = cluster.leader(), cluster.followers()
+        assert call(node, "RESPKV.CONFIG LOCAL requirepass old") == b"OK"
+        with node.raw_client() as client:
+            client.pipeline("AUTH old", "READONLY", "MULTI", "CONFIG SET requirepass new")
+            cluster.cut(node)
+            assert client.call("EXEC") == "closed"
+        assert [call(node, "PING", each) == b"PONG" for each in ("", "old")] == [False, True]
+        cluster.heal(settle=False)
+        cluster.advance(1)
+        assert leader.pipeline("MULTI", "CONFIG SET requirepass new", "EXEC")[-1] == [b"OK"]
+        assert (accepted(cluster, ""), accepted(cluster, "new")) == ([False] * 3, [True] * 3)
+
+
+def test_the_password_survives_a_log_that_has_lost_it() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        assert call(cluster.nodes[0], "CONFIG SET requirepass new") == b"OK"
+        stored = cluster.nodes[0].machine.stored_settings
+    with SimulatedReplicatedCluster() as cluster:  # as after a power cut with appendfsync no
+        for node in cluster.nodes:
+            node.kill()
+            node.machine.stored_settings = stored
+        restart(*cluster.nodes)
+        wait_until(lambda: call(cluster.nodes[0], "CONFIG SET timeout 70", "new") == b"OK")
+        restart(*cluster.nodes)
+        assert (accepted(cluster, ""), accepted(cluster, "new")) == ([False] * 3, [True] * 3)
 
 
 def test_only_a_members_token_turns_a_hash_into_a_login() -> None:

@@ -20,8 +20,7 @@ def test_every_node_can_present_itself_as_a_lone_master() -> None:
 
         follower = ("slave", "0", b"slave", b"master")
         assert reported() == [("master", "2", b"master", b"master"), follower, follower]
-        for node in nodes:
-            node.call("CONFIG", "SET", "report-role", "master")
+        nodes[1].call("CONFIG", "SET", "report-role", "master")
         assert reported() == [("master", "0", b"master", b"master")] * 3
         assert "master_host" not in nodes[1].info("replication")
         assert nodes[1].call("ROLE")[1:] == nodes[0].call("ROLE")[1:]
