@@ -99,3 +99,16 @@ def introduction_at(member: Member, introduction: dict[str, Any]) -> dict[str, A
     """Return a stored introduction with this member's address in place of all earlier ones."""
     kept = {key: value for key, value in introduction.items() if key not in _ADDRESS_KEYS}
     return {"starts": 0, **kept, MOVED: address_fields(member)}
+
+
+def hosts_to_dial(member: Member, introduction: dict[str, Any], has_moved: bool) -> tuple[str, str]:
+    """Return a member's host as `cluster-peers` names it, and the announced one as a fallback.
+
+    Either is empty if it may lead to the cluster that this directory was copied from. `has_moved`
+    describes the dialing node, and `introduction` is empty if that knows none of the member.
+    """
+    if has_moved and not introduction:  # it may have joined before the move, unknown to this node
+        return "", ""
+    # Options that were copied with a directory may still announce the host of the original.
+    announced = "" if introduction.get(MOVED) else introduction.get("host", "")
+    return member.peer_host or member.host, announced

@@ -12,7 +12,7 @@ from respkv.cluster.addresses import bound_hosts, listening_host, node_info, set
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.client_ids import client_ids
 from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.cluster.locator import MOVED
+from respkv.cluster.locator import MOVED, hosts_to_dial
 from respkv.cluster.redirect import listener_warning
 from respkv.cluster.replacements import (
     MemberList,
@@ -362,13 +362,12 @@ class ClusterCoordinator:
         peer_info = self.membership.peers.get(member.node_id, {})
         seen_at = self._seen_at.get(member.node_id, ("", ""))
         set_addresses(self.view.nodes[number], member, peer_info, seen_at[0])
-        # The host as cluster-peers names it: the announced one may be for clients only.
-        host = member.peer_host or member.host
+        host, announced = hosts_to_dial(member, peer_info, bool(self.membership.own_address))
         bus_port = peer_info.get("bus_port") or member.bus_port
-        # Options that were copied with a directory may still announce the host of the original.
-        others = "" if peer_info.get(MOVED) else peer_info.get("host", ""), *seen_at
         wants_tls = peer_info.get("tls_links", False)
-        self.network.set_peer(number, member.node_id, host, bus_port, *others, wants_tls=wants_tls)
+        self.network.set_peer(
+            number, member.node_id, host, bus_port, announced, *seen_at, wants_tls=wants_tls
+        )
 
     def _apply_replacements(self, replacements: list[Replacement], founders: list[int]) -> bool:
         """Apply replacements that partition 0 has committed, and the metadata group's founders.

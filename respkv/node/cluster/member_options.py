@@ -53,9 +53,13 @@ def configured_addresses(config: Config) -> list[Address]:
 def address_refusal(
     config: Config, membership: Membership, topology: Topology, directory: str
 ) -> str:
-    """Return why a member must not dial the addresses that it has stored; empty if it may."""
-    count = len(topology.members)
-    configured, stored = configured_addresses(config), _stored_addresses(membership, topology)
+    """Return why a member must not dial the addresses that it has stored; empty if it may.
+
+    `cluster-join` counts only without `cluster-peers`: copied options may still contain it.
+    """
+    count, option = len(topology.members), "peers" if config["cluster-peers"] else "join"
+    configured = sorted(set(config[f"cluster-{option}"]))
+    stored = _stored_addresses(membership, topology)
     if configured and not _overlaps(configured, stored, membership, config) and count > 1:
         return (
             f"{directory} belongs to node {membership.node_id} of a cluster at "
@@ -64,7 +68,7 @@ def address_refusal(
             "the directory is a copy, start with an empty --dir. If all nodes have moved, start "
             "each on its own directory, with the same cluster-peers: the new addresses of all "
             f"{count} members. If the other nodes have not moved, keep one of the old addresses in "
-            "cluster-peers or cluster-join for one start"
+            f"cluster-{option} for one start"
         )
     return ""
 

@@ -11,7 +11,7 @@ from respkv.cli.cluster import cluster as cluster_command
 from respkv.cluster.bootstrap import AUTHENTICATION, Bootstrapper
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.join import Answer
-from respkv.cluster.locator import Locator
+from respkv.cluster.locator import MOVED, Locator, hosts_to_dial
 from respkv.config import read_config
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.multiraft.cluster_file import Membership
@@ -54,6 +54,22 @@ def test_a_move_needs_this_node_and_a_majority_of_the_members(
     moved = locator.new_addresses(MEMBERS, "a")
     assert {each.node_id: (each.peer_host, each.bus_port) for each in moved} == addresses
     assert locator.can_move(MEMBERS, "a") == can_move
+
+
+@pytest.mark.parametrize(
+    ("introduction", "has_moved", "hosts"),
+    [
+        ({}, False, ("listed", "")),
+        ({"host": "announced"}, True, ("listed", "announced")),
+        ({"host": "announced", MOVED: {"peer_host": "listed"}}, False, ("listed", "")),
+        ({}, True, ("", "")),  # a member that joined while this node was down, before the move
+    ],
+)
+def test_no_host_is_dialed_that_may_be_the_originals(
+    introduction: dict[str, object], has_moved: bool, hosts: tuple[str, str]
+) -> None:
+    member = Member("d", "announced", 1, 2, "", "listed")
+    assert hosts_to_dial(member, introduction, has_moved) == hosts
 
 
 @pytest.mark.parametrize(

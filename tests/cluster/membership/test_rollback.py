@@ -193,6 +193,15 @@ def test_a_copy_with_the_addresses_of_another_cluster_stops(option: str) -> None
             assert "the options name only staging-1:7001" in node.launch_until_exit()
 
 
+def test_a_copy_with_other_peers_stops_although_its_cluster_join_is_unchanged() -> None:
+    with SimulatedCluster() as cluster:
+        node = cluster.nodes[0]
+        node.kill()
+        node.machine.options["cluster-join"] = "127.0.0.1:7002"
+        node.machine.options["cluster-peers"] = "staging-1:7001 staging-2:7002"
+        assert "the options name only staging-1:7001" in node.launch_until_exit()
+
+
 def test_new_peer_addresses_are_accepted_if_one_old_address_is_listed() -> None:
     with SimulatedCluster() as cluster:
         node = cluster.nodes[0]
