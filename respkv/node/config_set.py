@@ -15,7 +15,7 @@ from respkv.node.cluster_service import ClusterService, SettingsChange
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.open_files import clients_possible
-from respkv.node.host.option_warnings import warn_of_appendfsync
+from respkv.node.host.option_warnings import warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.node import Node
 from respkv.node.shared_settings import PASSWORD
 from respkv.wire.reply import OK, Reply
@@ -227,6 +227,8 @@ def _set_here(node: Node, changes: list[_Change]) -> Reply:
         logger.warning("CONFIG SET: %s", warning)
     if "appendfsync" in names:
         warn_of_appendfsync(config)
+    if "bind" in names and node.cluster is not None:  # the peer port has moved too
+        warn_of_empty_secret(config, node.users.requires_password)
     node.config_changed()
     if PASSWORD in names:
         node.users.password_changed()

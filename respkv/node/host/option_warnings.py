@@ -3,6 +3,7 @@
 import logging
 from typing import Final
 
+from respkv.cluster.addresses import is_loopback_host
 from respkv.config import Config
 
 logger = logging.getLogger("respkv")
@@ -52,5 +53,4 @@ def warn_of_empty_secret(config: Config, asks_password: bool) -> None:
 
 def is_loopback(config: Config) -> bool:
     """Return whether only this machine can reach the node's ports."""
-    addresses = [address.removeprefix("-") for address in config["bind"].split()]
-    return all(address.startswith("127.") or address == "::1" for address in addresses)
+    return all(is_loopback_host(address.removeprefix("-")) for address in config["bind"].split())

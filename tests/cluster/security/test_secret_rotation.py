@@ -94,3 +94,12 @@ def test_a_restarted_node_with_both_secrets_keeps_the_quorum(tmp_path: Path) -> 
         assert rotated.call("CONFIG", "GET", "cluster-secret-previous")[1] == b""
         assert "also accepts cluster-secret-previous" in rotated.log_text()
         assert "sesame" not in rotated.log_text()
+
+
+def test_a_peer_port_that_leaves_loopback_without_a_secret_is_announced() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        node = cluster.nodes[0]
+        assert node.call("CONFIG", "SET", "bind", "localhost") == b"OK"
+        assert "cluster-secret is empty" not in node.log_text()
+        assert node.call("CONFIG", "SET", "bind", "127.0.0.1 10.0.0.1") == b"OK"
+        assert "cluster-secret is empty" in node.log_text()
