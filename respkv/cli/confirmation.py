@@ -4,6 +4,7 @@ import argparse
 import sys
 
 from respkv.admin.client import Refused
+from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS
 from respkv.admin.target import Target
 
 
@@ -28,6 +29,8 @@ def confirm_change(target: Target, requests: list[list[str]], is_confirmed: bool
         Unreachable: `target` does not respond.
     """
     arguments = [word for request in requests for word in request[1:]]
+    # An older release waits for a leader of the metadata group before it refuses PREVIEW.
+    target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
     try:
         reply = target.call_json("RESPKV.MEMBERS", "PREVIEW", requests[0][0], *arguments)
     except Refused:  # an older release, or a server that will refuse the change too
