@@ -16,7 +16,7 @@ from respkv.embedded.service import Service
 if TYPE_CHECKING:
     import redis
 
-PORTS_FILE: Final = "ports.json"  # ports are reused: nodes that all moved could not find each other
+PORTS_FILE: Final = "ports.json"  # ports are reused, so that the nodes' addresses stay the same
 URL_PORT_FILE: Final = "url-port"  # so that `url` stays the same too
 DERIVED_OPTIONS: Final = ("cluster_enabled", "cluster_peers", "cluster_join", "cluster_port")
 FIRST_NODE_OPTIONS: Final = ("http_port", "unixsocket", "pidfile")

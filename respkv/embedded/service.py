@@ -51,8 +51,9 @@ class Service(ABC):
 
     @property
     def _host_and_port(self) -> Address:
-        # A given `port` is the first node's, and `self.port` has always returned it.
-        return self._group.children[0].address if self._options.get("port") else self._address
+        # These options describe the nodes' listeners, which the balancer does not stand in for.
+        is_chosen = self._options.get("port") or self._options.get("bind")
+        return self._group.children[0].address if is_chosen else self._address
 
     @property
     def host(self) -> str:
@@ -61,7 +62,7 @@ class Service(ABC):
 
     @property
     def port(self) -> int:
-        """The option `port` if it was given, and otherwise the port in `url`."""
+        """The port in `url`; the first node's if the option `port` or `bind` was given."""
         return self._host_and_port.port
 
     @property

@@ -78,6 +78,14 @@ def test_url_is_the_same_after_a_restart_on_a_directory(tmp_path):
         assert client.set("key", "value")
 
 
+def test_port_is_open_on_every_address_in_bind():
+    with (
+        respkv.Cluster(1, one_server=True, bind="127.0.0.1 127.0.0.2") as cluster,
+        redis.Redis("127.0.0.2", cluster.port, retry=None) as client,
+    ):
+        assert client.ping()
+
+
 def test_a_paused_leader_is_replaced_and_answers_only_afterwards(cluster):
     paused = cluster.leader_of("key")
     with socket.create_connection((paused.host, paused.port)) as connection:
