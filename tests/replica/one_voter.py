@@ -40,6 +40,8 @@ class RecordingClient(Client):
 class OneVoter:
     """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
+    inputs = 0  # see `Runtime`
+
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
         """`follower`, if given, is a second voter that grants its vote and then stays silent."""
         self.rng = SeededRng(1)

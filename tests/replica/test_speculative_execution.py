@@ -37,13 +37,13 @@ def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
     node.submit(writer, b"SET", b"other", b"1")
     node.submit(writer, b"EVAL", SET, b"1", b"key")
     node.submit(writer, b"SET", b"other", b"x" * 200)
-    node.replica.begin_input()
-    node.replica.submit_read(reader, resolve([b"GET", b"key"]), [[b"GET", b"key"]])
-    assert reader.replies == []
-    node.turns()
-    assert (writer.replies, reader.replies) == ([b"+OK\r\n"], [])
+    for _ in range(2):  # before and after the script has run
+        node.replica.begin_input()
+        node.replica.submit_read(reader, resolve([b"GET", b"key"]), [[b"GET", b"key"]])
+        node.turns()
+    assert (writer.replies, reader.replies) == ([b"+OK\r\n"], [b"$3\r\nold\r\n"])
     node.end_syncs()
-    assert reader.replies == [b"$3\r\nnew\r\n"]
+    assert reader.replies[1:] == [b"$3\r\nnew\r\n"]
 
 
 def test_a_read_only_transaction_takes_no_position_in_the_entry() -> None:
