@@ -170,26 +170,30 @@ def closed_batches(
 ) -> Iterator[tuple[SegmentFile, Batch]]:
     """Yield the batches of closed, fully synced segments, holding one in memory at a time.
 
+    A segment ends where the next one begins. After a failed sync, the page cache may still hold
+    further batches, which recovery did not find on the disk.
+
     Raises:
         LogDamaged: a batch is missing from a segment other than the last.
     """
-    expected_lsn = 0
-    end = (directory, 0)  # of the batches so far
-    for name in names:
-        path = join(directory, name)
-        file = fs.open(path)
-        header = unpack_segment_header(file.read_at(0, SEGMENT_HEADER.size))
-        file.close()
-        if header is None or header.number != segment_number(name):
-            raise LogDamaged(path, 0, "the segment header is corrupt")
-        if expected_lsn and header.first_lsn != expected_lsn:
-            raise LogDamaged(
-                *end, f"batch {expected_lsn} of a closed segment is missing or corrupt"
-            )
-        expected_lsn, offset = header.first_lsn, FIRST_BATCH_AT
-        segment = SegmentFile(fs, path, header.salt)
+    headers = [_read_header(fs, directory, name) for name in names]
+    for position, header in enumerate(headers):
+        end_lsn = headers[position + 1].first_lsn if position + 1 < len(headers) else -1
+        segment = SegmentFile(fs, join(directory, names[position]), header.salt)
+        lsn, offset = header.first_lsn, FIRST_BATCH_AT
         with closing(BatchReader(segment)) as reader:
-            while (batch := reader.batch_at(offset)) is not None and batch.lsn == expected_lsn:
+            while lsn != end_lsn and (batch := reader.batch_at(offset)) and batch.lsn == lsn:
                 yield segment, batch
-                expected_lsn, offset = expected_lsn + 1, batch.end
-        end = (path, offset)
+                lsn, offset = lsn + 1, batch.end
+        if end_lsn not in (lsn, -1):
+            problem = f"batch {lsn} of a closed segment is missing or corrupt"
+            raise LogDamaged(segment.path, offset, problem)
+
+
+def _read_header(fs: FileSystem, directory: str, name: str) -> SegmentHeader:
+    path = join(directory, name)
+    with closing(fs.open(path)) as file:
+        header = unpack_segment_header(file.read_at(0, SEGMENT_HEADER.size))
+    if header is None or header.number != segment_number(name):
+        raise LogDamaged(path, 0, "the segment header is corrupt")
+    return header

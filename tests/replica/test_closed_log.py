@@ -1,5 +1,6 @@
 """The snapshot builder reads exactly the entries that remain in the closed segments."""
 
+import errno
 import random
 
 import pytest
@@ -114,3 +115,24 @@ def test_an_entry_that_changes_after_the_scan_is_refused() -> None:
     file.write_at(file.read_at(0, file.size()).index(b"payload"), b"P")
     with pytest.raises(LogDamaged, match="entry 1 of partition 0 cannot be read back"):
         list(log.entries(0, 0, 1))
+
+
+def test_a_batch_that_a_failed_sync_left_in_the_page_cache_is_ignored() -> None:
+    for seed in range(30):  # the seed decides how much of the batch reaches the disk
+        disk = FaultyDisk(SeededRng(seed))
+        wal = open_wal(disk)
+        wal.add_entries(0, [entry(1)])
+        wal.write()
+        wal.sync()
+        wal.add_entries(0, [entry(2)])
+        wal.write()
+        disk.fail_next = errno.EIO
+        with pytest.raises(OSError, match="injected"):
+            wal.sync()
+        disk = disk.after_kill()
+        wal = open_wal(disk)
+        assert wal.roll()
+        wal.add_entries(0, [entry(2, 2)])
+        wal.write()
+        assert wal.roll()
+        assert read(disk, wal.closed_segments(), 0, 0, 2) == [entry(1), entry(2, 2)]
