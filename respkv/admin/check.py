@@ -8,6 +8,8 @@ from respkv.admin.health import Problem
 from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums, quorum_problems
 from respkv.admin.target import Target
 
+_IF_RUNNING = "If it runs, check the network, and its log for a wrong cluster secret or a TLS error"
+
 
 def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]) -> list[Problem]:
     """Return the cluster's problems, most severe first.
@@ -91,7 +93,7 @@ def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str
     if not has_all_quorums(membership):  # replace and remove need a quorum
         if node["id"] in membership.get("wiped", []):
             return "it restarted with an empty directory; start it on the original, if that exists"
-        return "start the node on its data directory, or restart it if it is hung"
+        return f"start the node on its data directory, or restart it if it is hung. {_IF_RUNNING}"
     for joining in membership["waiting"]:
         if joining["address"] == node["address"]:
             return _replacement_advice(node["id"], joining["id"])
@@ -101,7 +103,8 @@ def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str
             f"respkv cluster remove {node['id']}"
         )
     return (
-        "start the node, or restart it if it is hung. If its data is permanently lost, start a "
+        f"start the node, or restart it if it is hung. {_IF_RUNNING}. "
+        "If its data is permanently lost, start a "
         f"node with an empty directory and run respkv cluster replace {node['id']}, or run "
         f"respkv cluster remove {node['id']}"
     )

@@ -21,19 +21,25 @@ def tls_attribute(option: str) -> str:
     return option.replace("--", "tls_")
 
 
+def password_file() -> str:
+    """Return the path of the password file that the environment selects; empty if there is none."""
+    path = os.environ.get("RESPKV_REQUIREPASS_FILE", "")
+    if "RESPKV_REQUIREPASS" in os.environ or not (path or "CREDENTIALS_DIRECTORY" in os.environ):
+        return ""
+    from respkv.config import secrets
+
+    return secrets.secret_file("requirepass", path)
+
+
 def password_from_environment() -> str:
     """Return the server password that the environment configures; empty if there is none."""
-    password = os.environ.get("RESPKV_REQUIREPASS", "")
-    password_file = os.environ.get("RESPKV_REQUIREPASS_FILE", "")
-    if "RESPKV_REQUIREPASS" in os.environ or not (
-        password_file or "CREDENTIALS_DIRECTORY" in os.environ
-    ):
-        return password
+    path = password_file()
+    if not path:
+        return os.environ.get("RESPKV_REQUIREPASS", "")
     from respkv.config import ConfigError, secrets
 
-    path = secrets.secret_file("requirepass", password_file)
     try:
-        return secrets.read_secret(path) if path else ""
+        return secrets.read_secret(path)
     except ConfigError as error:  # not fatal: the file may be readable only by the server
         print(f"respkv: warning: cannot use the password file {error}", file=sys.stderr)
         return ""

@@ -8,15 +8,20 @@ import signal
 import socket
 import sys
 import threading
+import time
 
-from respkv.cli.connection_options import add_tls_options, password_from_environment
+from respkv.cli.connection_options import add_tls_options, password_file, password_from_environment
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.cli.suggestions import parse_options
-from respkv.http.credentials import Credentials
+from respkv.config import ConfigError
+from respkv.config.secrets import read_secret
+from respkv.config.tokenizer import to_bytes
+from respkv.http.credentials import Credentials, hash_password
 from respkv.system import system
 
 OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
 KEEP_ALIVE_SECONDS = 75  # above load balancers' idle timeouts, so that they close first
+PASSWORD_FILE_SECONDS = 1.0  # between two reads of the password file
 NOT_STARTED = 3  # uvicorn's exit status for a failed start
 INSTALL_HINT = "respkv http requires extra packages: pip install 'respkv[http]'"
 
@@ -50,6 +55,8 @@ def http(arguments: list[str]) -> int:
     credentials = Credentials(options.password, hashes.split())
     if options.ends_with_input:
         threading.Thread(target=_follow_input, args=(credentials,), daemon=True).start()
+    elif (path := password_file()) and options.password == parser.get_default("password"):
+        threading.Thread(target=_follow_file, args=(credentials, path), daemon=True).start()
     host, colon, port = options.node.rpartition(":")
     if not colon or not port.isdigit():
         parser.error(f"invalid --node '{options.node}'; expected HOST:PORT")
@@ -119,3 +126,14 @@ def _follow_input(credentials: Credentials) -> None:
         for line in lines:
             credentials.replace(*json.loads(line))
     os.kill(os.getpid(), signal.SIGTERM)
+
+
+def _follow_file(credentials: Credentials, path: str) -> None:
+    """Take a rotated password from the file. An empty or unreadable file changes nothing."""
+    while True:
+        time.sleep(PASSWORD_FILE_SECONDS)
+        with contextlib.suppress(ConfigError):
+            password = read_secret(path)
+            if password != credentials.login:
+                credentials.replace(password, [hash_password(to_bytes(password))])
+                print(f"using the new password in {path}", flush=True)

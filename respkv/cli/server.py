@@ -9,9 +9,10 @@ import time
 from collections.abc import Callable
 from functools import partial
 
+from respkv.acl.user import DEFAULT, user_of
 from respkv.cli.command_line import read_command_line
 from respkv.cli.environment import drop_service_variables
-from respkv.cli.processes.directories import refuse_process_directories
+from respkv.cli.processes.directories import directory_of, refuse_process_directories
 from respkv.cli.processes.node_options import check_processes
 from respkv.cli.redis_data import refuse_redis_data
 from respkv.cli.version import print_version
@@ -21,12 +22,14 @@ from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
+from respkv.log.filesystem import RealFileSystem
 from respkv.network.listener import check_can_listen
-from respkv.node.acl.files import declared_users
+from respkv.node.acl.files import UsersFile, declared_users
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.serve import serve as serve_node
+from respkv.node.shared_settings import has_stored_password
 from respkv.system import system
 
 # After a crash, the previous server's HTTP process needs a moment to exit and release its port.
@@ -91,7 +94,11 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -
     warn_of_appendfsync(config)
     if system.sighup:
         signal.signal(system.sighup, signal.SIG_IGN)  # inherited by child processes
-    requires_auth = config["requirepass"] or (users is not None and b"default" in users.rules)
+    requires_auth = (
+        config["requirepass"]
+        or (users is not None and DEFAULT in users.rules)
+        or any(map(_stores_password, (config["dir"], directory_of(config["dir"], 1))))
+    )
     # After `respkv cluster grow`, only the data directory shows that the server is a member.
     if is_multi_node(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
         warn_of_empty_secret(config, bool(requires_auth))
@@ -103,6 +110,15 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -
     if config["processes"]:
         return _exit_status(partial(_supervise, config))
     return _run_node(config, serve)
+
+
+def _stores_password(directory: str) -> bool:
+    """Return whether a data directory holds a password from CONFIG SET or ACL SETUSER."""
+    try:
+        rules = UsersFile(RealFileSystem(), directory).read().get(DEFAULT)
+    except OSError:  # a first start, or the node reports it
+        return False
+    return has_stored_password(directory) if rules is None else not user_of(rules).is_open
 
 
 def _supervise(config: Config) -> int:

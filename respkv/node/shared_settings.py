@@ -6,13 +6,15 @@ the next start must ask for the password before it has read the log.
 
 The file also holds a digest of each configured value. A value that differs at the next start is an
 *edit*. The node uses it at once, and `cluster/settings_sync.py` commits it for all nodes if the
-option has a shared value.
+option has a shared value. An edit is known to be newer only than the changes that the file held at
+that start. Any other change of the option may be a later CONFIG SET, so it ends the edit.
 """
 
 import json
 import logging
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any, Final
 
 from respkv.acl.user import hash_of
@@ -29,7 +31,10 @@ logger = logging.getLogger("respkv")
 FILE: Final = "settings"  # in the data directory
 PASSWORD: Final = "requirepass"
 CONFIGURE: Final = b"RESPKV.CONFIGURE"
-UNCONFIRMED: Final = -1
+EDIT_DROPPED: Final = (
+    "dropped this node's edit of %s: the option was changed for all nodes, perhaps after the edit. "
+    "To apply the edited value, run CONFIG SET %s with it"
+)
 
 
 class SharedSettings:
@@ -44,9 +49,8 @@ class SharedSettings:
     ) -> None:
         """`persist` writes the file. `on_changed` receives whether the password has changed."""
         self.state = Settings()
-        # The edits that are not committed yet. Each has the version that a leader first confirmed
-        # after the start: a change up to that version is older than the edit.
-        self.edits: dict[str, int] = {}
+        # The edits that are not committed yet, and whether a leader has confirmed each.
+        self.edits: dict[str, bool] = {}
         self._config = config
         self._replicas = replicas
         self._persist = persist
@@ -69,8 +73,10 @@ class SharedSettings:
             try:
                 stored = json.loads(content)
                 self._find_edits(stored)
-                self.learn(stored["shared"])
-            except (ValueError, KeyError, TypeError, AttributeError):
+                self.state = _state_of(stored["shared"])
+                changed = [name for name in SHARED if name.encode() in self.state.changed_at]
+                self.apply([name for name in changed if name not in self.edits])
+            except (ValueError, LookupError, TypeError, AttributeError):
                 raise ConfigError(
                     f"{self._config['dir']}/{FILE} is damaged: delete it, and start this node "
                     "while the others run. It then gets the shared options from them"
@@ -82,17 +88,20 @@ class SharedSettings:
         for name in SHARED:
             before = self._earlier[name] = stored["configured"].get(name, "")
             if digests[name] not in (before, stored["rewritten"].get(name, before)):
-                self.edits[name] = UNCONFIRMED
+                self.edits[name] = False
             elif name in stored["edits"]:
-                self.edits[name] = stored["edits"][name]
+                self.edits[name] = True
         if not self._configured(PASSWORD):  # a forgotten option must not open all nodes
             self.edits.pop(PASSWORD, None)
+
+    def _edits(self, are_confirmed: bool) -> list[str]:
+        return [name for name, each in self.edits.items() if each == are_confirmed]
 
     def _save(self) -> None:
         if not self._is_loaded:
             return
         # A mistake that is corrected before it took effect must not look like a second edit.
-        pending = [name for name, version in self.edits.items() if version == UNCONFIRMED]
+        pending = self._edits(are_confirmed=False)
         if not self._configured(PASSWORD) and self.state.values.get(PASSWORD.encode()) != b"":
             pending.append(PASSWORD)
         earlier = {name: self._earlier.get(name, "") for name in pending}
@@ -100,7 +109,7 @@ class SharedSettings:
             "shared": self.report(),
             "configured": _digests(self._config.configured) | earlier,
             "rewritten": self._rewritten,
-            "edits": {name: at for name, at in self.edits.items() if at != UNCONFIRMED},
+            "edits": self._edits(are_confirmed=True),
         }
         self._is_persisted = False
         with suppress(OSError):  # perhaps a full disk: `poll` retries
@@ -127,9 +136,7 @@ class SharedSettings:
     def learn(self, report: list[Any]) -> None:
         """Adopt a peer's `report` if it is newer."""
         if report[0] > self.state.version:
-            state = Settings()
-            state.change(report[0], ALL, list(map(to_bytes, report[1:])))
-            self._adopt(state)
+            self._adopt(_state_of(report))
 
     def poll(self) -> None:
         """Adopt the newest committed state of the local replicas."""
@@ -148,15 +155,23 @@ class SharedSettings:
                 if key in self.state.values:
                     state.values[key] = self.state.values[key]
         before, self.state = self.state.changed_at, state
-        changed = []
-        for name in SHARED:
-            version = state.changed_at.get(name.encode(), 0)
-            if version > before.get(name.encode(), 0):
-                changed.append(name)
-                if UNCONFIRMED < self.edits.get(name, UNCONFIRMED) < version:
-                    del self.edits[name]
-        self.apply([name for name in changed if name not in self.edits])
+        changed = [
+            name
+            for name in SHARED
+            if state.changed_at.get(name.encode(), 0) > before.get(name.encode(), 0)
+        ]
+        edited = {name: self._in_effect(name) for name in changed if name in self.edits}
+        for name in edited:
+            del self.edits[name]
+        self.apply(changed)
+        for name, value in edited.items():
+            if self._in_effect(name) != value:  # otherwise the change may be this edit's commit
+                logger.warning(EDIT_DROPPED, name, name)
         self._save()
+
+    def _in_effect(self, name: str) -> bytes:
+        config = self._config
+        return config.password_hash if name == PASSWORD else to_bytes(config.unredacted_text(name))
 
     def apply(self, names: list[str]) -> None:
         """Give these options their shared values, or else the configured ones."""
@@ -209,31 +224,44 @@ class SharedSettings:
         return [CONFIGURE, b"%d" % self.state.version, RESET, *map(to_bytes, names)]
 
     def confirm_edits(self) -> None:
-        """Order the new edits after the current state, which a leader has just confirmed.
+        """Confirm the new edits, now that a leader has confirmed the current state.
 
         An edit of an option without a shared value concerns this node only, and ends here.
         """
-        new = [name for name, version in self.edits.items() if version == UNCONFIRMED]
+        new = self._edits(are_confirmed=False)
         for name in new:
             if name.encode() in self.state.values:
-                self.edits[name] = self.state.version
+                self.edits[name] = True
             else:
                 del self.edits[name]
         if new:
             self._save()
 
     def edit_command(self) -> Argv:
-        """Return the command that commits the oldest confirmed edits; [] if there are none.
+        """Return the command that commits the confirmed edits; [] if there are none.
 
-        The file must have their versions first. Otherwise the next start would repeat the edits
-        with a newer version, and so undo the changes in between.
+        It skips the options that have changed after this node's version. The file must have the
+        edits first, or the next start would not see it as an edit if they were taken back.
         """
-        versions = set(self.edits.values()) - {UNCONFIRMED}
-        if not (versions and self._is_persisted):
+        texts = {name: self._configured(name) for name in self._edits(are_confirmed=True)}
+        if not (texts and self._is_persisted):
             return []
-        names = [name for name, version in self.edits.items() if version == min(versions)]
-        texts = {name: self._configured(name) for name in names}
-        return [CONFIGURE, b"%d" % min(versions), EDIT, *_pairs(texts)]
+        return [CONFIGURE, b"%d" % self.state.version, EDIT, *_pairs(texts)]
+
+
+def has_stored_password(directory: str) -> bool:
+    """Return whether a data directory holds a shared password; False if it cannot be read."""
+    try:
+        stored = json.loads(Path(directory, FILE).read_bytes())
+        return bool(_state_of(stored["shared"]).values.get(PASSWORD.encode()))
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        return False
+
+
+def _state_of(report: list[Any]) -> Settings:
+    state = Settings()
+    state.change(report[0], ALL, list(map(to_bytes, report[1:])))
+    return state
 
 
 def _digests(texts: dict[str, str]) -> dict[str, str]:

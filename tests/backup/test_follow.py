@@ -127,6 +127,13 @@ def test_a_store_that_fails_loses_no_write(source, target, url):
     assert restored_value(target, url, "--at", moment) == b"early"
 
 
+def test_an_outdated_password_ends_follow_so_that_a_supervisor_restarts_it(url, tmp_path):
+    with ServerProcess(tmp_path / "data") as server, Follow(url, server.port) as follow:
+        Deployment(server).run("CONFIG SET requirepass new", "CLIENT KILL TYPE normal")
+        wait_until(lambda: follow.process.poll() is not None)
+        assert follow.process.returncode == 1
+
+
 def test_another_deployment_is_refused(source, target, url):
     create(url, source)
     message = "is not the deployment that this backup holds"

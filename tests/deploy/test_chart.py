@@ -115,12 +115,25 @@ def test_an_existing_secret_replaces_the_generated_one(render: Render) -> None:
     nodes = objects["StatefulSet/true-respkv"]
     assert nodes["metadata"]["labels"]["app.kubernetes.io/instance"] == "true"
     assert '"secretName": "mine"' in json.dumps(nodes)
+    assert "cluster-secret-previous" not in json.dumps(nodes)
+
+
+def test_a_rotation_passes_the_previous_cluster_secret(render: Render, tmp_path: Path) -> None:
+    objects = render(auth={"existingSecret": "mine", "acceptPreviousClusterSecret": True})
+    for key in ("cluster-secret", "cluster-secret-previous"):
+        (tmp_path / key).write_text(key)
+    arguments = server_arguments(objects, "respkv-0", tmp_path)
+    config = parse_arguments(
+        [each.replace("/etc/respkv/auth", str(tmp_path)) for each in arguments]
+    )
+    assert config["cluster-secret-previous"] == "cluster-secret-previous"
 
 
 @pytest.mark.parametrize(
     ("values", "reason"),
     [
         ({"image": ""}, "set image"),
+        ({"auth": {"acceptPreviousClusterSecret": True}}, "needs auth.existingSecret"),
         ({"replicas": 2}, "replicas"),
         ({"replicaCount": 5}, "replicaCount"),
         ({"config": {"requirepass": "secret"}}, "remove config.requirepass"),

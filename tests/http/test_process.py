@@ -84,3 +84,14 @@ def test_connections_can_exceed_the_initial_open_file_limit(server):
             stack.callback(connection.close)
             connection.request("GET", "/health/live")
             assert connection.getresponse().read() == b'{"status":"alive"}'
+
+
+def test_respkv_http_follows_its_password_file(tmp_path, monkeypatch):
+    path = tmp_path / "password"
+    path.write_text("old")
+    monkeypatch.setenv("RESPKV_REQUIREPASS_FILE", str(path))
+    with HttpServer(listening_port()) as server:  # this path needs no node
+        assert status_at(server.port, password="old") == 200
+        path.write_text("new")
+        wait_until(lambda: status_at(server.port, password="old") == 401)
+        assert status_at(server.port, password="new") == 200

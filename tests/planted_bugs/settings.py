@@ -12,11 +12,15 @@ BUGS = [
         test=_TESTS + "test_restarts.py::test_snapshots_keep_the_options",
     ),
     PlantedBug(
-        "repeated edit undoes a later CONFIG SET",
+        "uncommitted edit undoes a later CONFIG SET",
         "node/shared_settings.py",
-        [('self.edits[name] = stored["edits"][name]', "self.edits[name] = UNCONFIRMED")],
-        test=_TESTS + "test_restarts.py::"
-        "test_an_edit_that_a_crash_repeats_does_not_undo_a_later_change",
+        [
+            (
+                "for name in changed if name in self.edits}",
+                "for name in changed if self.edits.get(name)}",
+            )
+        ],
+        test=_TESTS + "test_restarts.py::test_config_set_wins_over_an_edit_that_was_not_committed",
     ),
     PlantedBug(
         "start without requirepass removes the shared password",

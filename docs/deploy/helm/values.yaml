@@ -26,6 +26,8 @@ storage:
 auth:
   # A Secret with the keys password and cluster-secret. Empty: the chart generates one.
   existingSecret: ""
+  # While you rotate the cluster secret: also accept that Secret's key cluster-secret-previous.
+  acceptPreviousClusterSecret: false
 
 tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt. Empty: no TLS. On or off from installation.

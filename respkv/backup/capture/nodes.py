@@ -15,6 +15,7 @@ from respkv.cluster.info_parser import parse_cluster_nodes
 SOCKET_SECONDS: Final = 5.0
 POLL_SECONDS: Final = 1.0  # how long a poll waits for a node that may lead a partition
 GRACE_SECONDS: Final = 0.1  # how long it waits for the others
+REFUSED_SECONDS: Final = 5.0  # how long a partition may be unavailable while a login is refused
 
 Address = tuple[str, int]
 
@@ -132,6 +133,7 @@ class Nodes:
             each: NodeLink(seed.peer(*each)) for each in {(seed.host, seed.port), *others}
         }
         self._identified: list[NodeLink] = []  # replied to the last poll
+        self._refused_since: float | None = None
 
     def connect(self) -> None:
         """Check that the seed node replies and can be backed up.
@@ -156,7 +158,7 @@ class Nodes:
         """Ask all nodes for their status.
 
         Raises:
-            BackupError: only nodes of another deployment reply.
+            BackupError: only nodes of another deployment reply, or the password is outdated.
         """
         poll = self._ask_all()
         if self._update_links(poll):
@@ -206,7 +208,22 @@ class Nodes:
                 poll.problems.append(f"{link.address} belongs to another deployment")
             elif link not in self._identified:
                 poll.problems.append(_problem_of(link, reply))
+        self._check_logins(poll, [link for link, reply in asked.items() if _is_denied(reply)])
         return poll
+
+    def _check_logins(self, poll: Poll, denied: list[NodeLink]) -> None:
+        """Fail if refused logins keep the backup from continuing: only a restart can fix that."""
+        if not denied or poll.is_complete():
+            self._refused_since = None
+            return
+        if self._refused_since is None:
+            self._refused_since = time.monotonic()
+        is_lasting = time.monotonic() - self._refused_since >= REFUSED_SECONDS
+        if is_lasting or len(denied) == len(self._links):
+            raise BackupError(
+                f"the server at {denied[0].address} refuses the login: run this command again with "
+                "the current password, in RESPKV_REQUIREPASS_FILE or --password"
+            )
 
     def _update_links(self, poll: Poll) -> bool:
         """Add links to members that did not reply, and drop those to former members.
@@ -236,8 +253,17 @@ class Nodes:
         return bool(added)
 
 
+def _error_of(reply: "Future[Status] | None") -> BaseException | None:
+    return reply.exception() if reply is not None and reply.done() else None
+
+
+def _is_denied(reply: "Future[Status] | None") -> bool:
+    error = _error_of(reply)
+    return isinstance(error, Refused) and str(error).startswith(("WRONGPASS", "NOAUTH"))
+
+
 def _problem_of(link: NodeLink, reply: "Future[Status] | None") -> str:
-    error = reply.exception() if reply is not None and reply.done() else None
+    error = _error_of(reply)
     if isinstance(error, Refused):
         if "unknown command" in str(error):
             return f"{link.address} runs a release without backups"

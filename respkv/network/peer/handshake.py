@@ -88,7 +88,7 @@ class ReplacedNode(Refused):
     """
 
     code = 6
-    reason = "replaced node id (another node has replaced this one: start with an empty directory)"
+    reason = "removed or replaced node id (that node can return only with an empty directory)"
 
 
 class CopiedNode(Refused):

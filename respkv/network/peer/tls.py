@@ -19,7 +19,8 @@ ADVICE: Final = {
         "tls-ca-cert-dir"
     ),
     "connection closed by the other side": (
-        "if the peer is still running, it has no certificate: set tls-cert-file there"
+        "this is normal while the peer starts or stops. If it runs and stays unreachable, "
+        "it has no certificate: set tls-cert-file there"
     ),
     "tlsv1 alert unknown ca": "the peer does not trust the CA of this node's certificate",
     "sslv3 alert certificate expired": "this node's certificate has expired",

@@ -325,10 +325,10 @@ class PeerNetwork:
         """Return whether a node id belongs to another member.
 
         Raises:
-            ReplacedNode: the node was a member, and has been replaced.
+            ReplacedNode: the node was a member, and has been removed or replaced.
         """
         if node_id in self.replaced:
-            raise ReplacedNode(f"{node_id} was replaced")
+            raise ReplacedNode(node_id)
         return any(link.node_id == node_id for link in self.links.values())
 
     def introduced(self, node_id: str, introduction: bytes, host: str) -> None:

@@ -492,6 +492,10 @@ class AccessControl:
         """Record a script's denial in ACL LOG; the calling client may be on another node."""
         self._note((kind, b"lua", target, user), "")
 
+    def log_sentinel_denial(self, kind: int, target: bytes, user: bytes, client: str) -> None:
+        """Record a denial on the Sentinel port in ACL LOG; `client` describes the connection."""
+        self._note((kind, b"toplevel", target, user), client)
+
     def _note(self, key: tuple[int, bytes, bytes, bytes], client: str) -> None:
         refused = AclLogEntry(key, self._now_ms(), client.encode())
         self.log.add(refused, self._config["acllog-max-len"])

@@ -2,7 +2,7 @@
 
 A change has three steps: an exchange with the peers, the commit, and a second exchange. In an
 exchange every node confirms its state with a leader. The first one tells each node which of its
-logins and edits precede the change. After the second one, every reachable node enforces it.
+logins precede the change. After the second one, every reachable node enforces it.
 """
 
 import json
@@ -95,16 +95,43 @@ class SettingsSync:
 
     def _begin(self) -> None:
         def confirmed(is_current: bool) -> None:
-            if is_current and self._partitions.view.live_leader(SOURCE_PARTITION):
+            if not self._partitions.view.live_leader(SOURCE_PARTITION):
+                self._retry(None)
+            elif is_current:
                 self._call_peers("", self._submit)
-                return
-            now_ms = self._node.runtime.monotonic_ms()
-            while self._queue and self._queue[0][1] <= now_ms:
-                self._queue.popleft()[0].done(CommandError(NO_LEADER))
-            if self._queue:
-                self._node.call_later(RETRY_SECONDS, self._begin)
+            elif self._node.loading or self._queue[0][1] <= self._node.runtime.monotonic_ms():
+                self._retry(None)
+            else:
+                self._probe(self._retry)
 
         self._confirm("", confirmed)
+
+    def _probe(self, done: Callable[[Reply], None]) -> None:
+        """Run a read for its error: a failed confirmation does not tell the cause."""
+        node, router = self._node, self._partitions.router
+        reader = InternalClient(
+            0,
+            lambda reply: node.call_soon(lambda: done(reply)),
+            lambda: node.call_soon(lambda: done(None)),
+        )
+        argv = [b"RESPKV.USERS", b"", b""]
+        command = resolve_logged(argv).with_handler(lambda keyspace, argv: OK)
+        if router is not None:
+            router.calls.read_any(command, argv, reader)
+        else:
+            node.router.begin_input()
+            node.router.submit_read(reader, command, [argv])
+
+    def _retry(self, cause: Reply) -> None:
+        """Refuse the changes that cannot wait, and begin again with the others."""
+        if isinstance(cause, CommandError) and cause.text.startswith(b"BUSY "):
+            self._end(cause)
+            return
+        now_ms = self._node.runtime.monotonic_ms()
+        while self._queue and self._queue[0][1] <= now_ms:
+            self._queue.popleft()[0].done(CommandError(NO_LEADER))
+        if self._queue:
+            self._node.call_later(RETRY_SECONDS, self._begin)
 
     def _submit(self) -> None:
         node = self._node

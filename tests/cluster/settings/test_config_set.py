@@ -101,6 +101,20 @@ def test_without_a_quorum_only_this_node_can_be_changed(cluster: SimulatedCluste
     assert values(cluster, "timeout") == ["50", "0", "0"]
 
 
+def test_a_long_script_makes_every_node_answer_busy() -> None:
+    with SimulatedReplicatedCluster("--busy-reply-threshold", "100") as cluster:
+        leader = cluster.leader()
+        clients = [node.raw_client() for node in cluster.nodes]
+        leader.raw_client().send("EVAL", "while true do end", "0")
+        try:
+            wait_until(lambda: str(call(leader, "GET key")).startswith("BUSY"))
+            for client in clients:
+                assert str(client.call("CONFIG", "SET", "timeout", "70")).startswith("BUSY")
+        finally:
+            assert call(leader, "SCRIPT KILL") == b"OK"
+        assert values(cluster, "timeout") == ["0"] * 3
+
+
 def test_exec_is_not_acknowledged_if_its_option_cannot_be_committed() -> None:
     with SimulatedReplicatedCluster() as cluster:
         node = cluster.followers()[0]

@@ -1,5 +1,6 @@
 """What a shared option is after a restart: the latest change wins, be it CONFIG SET or an edit."""
 
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -86,6 +87,29 @@ def test_an_edit_that_a_crash_repeats_does_not_undo_a_later_change() -> None:
         assert call(leader, "CONFIG SET timeout 400") == b"OK"
         restart(node)
         assert timeouts(cluster) == ["400"] * 3
+
+
+@pytest.mark.parametrize("stops", [True, False])
+def test_config_set_wins_over_an_edit_that_was_not_committed(stops: bool) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader, (node, _) = cluster.leader(), cluster.followers()
+        assert call(leader, "CONFIG SET timeout 200 maxmemory 1gb requirepass old") == b"OK"
+        cluster.cut(node)
+        restart(node, timeout="300", maxmemory="2gb", requirepass="edited")
+        assert call(node, "PING", "edited") == b"PONG"
+        if stops:
+            node.kill()
+        assert call(leader, "CONFIG SET timeout 400 requirepass new", "old") == b"OK"
+        cluster.heal(settle=False)
+        if stops:
+            restart(node)
+        wait_until(lambda: call(leader, "CONFIG GET maxmemory", "new")[1] == b"2147483648")
+        assert values(cluster, "timeout", "new") == ["400"] * 3
+        dropped = re.findall(r"dropped this node's edit of (\S+):", node.log_text())
+        assert sorted(dropped) == ["requirepass", "timeout"]
+        restart(node)
+        cluster.advance(2)
+        assert values(cluster, "timeout", "new") == ["400"] * 3
 
 
 def test_snapshots_keep_the_options() -> None:

@@ -50,6 +50,8 @@ def test_who_may_ask_and_who_may_fail_over(server: ServerProcess, port: int) -> 
         assert client.all("AUTH data", FAILOVER) == [b"OK", PERMITTED]
         admin("ACL SETUSER default -failover")
         assert client(FAILOVER).startswith("NOPERM")
+        logged = [(entry[3], entry[9]) for entry in admin("ACL LOG")]  # the reason and the user
+        assert logged == [(b"command", b"default"), (b"auth", b"other"), (b"auth", b"default")]
 
         admin("CONFIG SET slowlog-log-slower-than 0")
         admin("CONFIG SET sentinel-password sesame")

@@ -8,6 +8,10 @@
 {{- end }}
 {{- end }}
 
+{{- if and .Values.auth.acceptPreviousClusterSecret (not .Values.auth.existingSecret) }}
+{{- fail "auth.acceptPreviousClusterSecret needs auth.existingSecret: a Secret that also has the key cluster-secret-previous" }}
+{{- end }}
+
 {{- if and (hasPrefix "/" .Values.backup.url) (not .Values.backup.existingClaim) }}
 {{- fail "backup.url is a directory: set backup.existingClaim to the volume that holds it" }}
 {{- end }}

@@ -62,6 +62,9 @@ spec:
             - --http-port=8080
             - --cluster-enabled={{ ternary "yes" "no" (eq .Values.mode "cluster") }}
             - --cluster-secret-file=/etc/respkv/auth/cluster-secret
+            {{- if .Values.auth.acceptPreviousClusterSecret }}
+            - --cluster-secret-previous-file=/etc/respkv/auth/cluster-secret-previous
+            {{- end }}
             {{- if $tls }}
             - --tls-cluster=yes
             - --http-tls=yes

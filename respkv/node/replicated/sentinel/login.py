@@ -12,6 +12,7 @@ from respkv.acl.user import DEFAULT, hash_of
 from respkv.commands.table import resolve
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError, WrongPassword
+from respkv.node.acl.acl_log import PASSWORD
 from respkv.node.node import Node
 
 _NEEDS_LOGIN: Final = (
@@ -31,24 +32,28 @@ class Login:
         self._node = node
         self._was_admitted = not node.config["sentinel-password"]
         self._password_hash = b""
+        self._user: bytes | None = None  # of the last AUTH
 
     @property
     def is_admitted(self) -> bool:
         """Whether the client may run commands. As in Redis, a new password ends no login."""
         return self._was_admitted or not self._node.config["sentinel-password"]
 
-    def authenticate(self, user: bytes, password: bytes) -> None:
+    def authenticate(self, user: bytes, password: bytes, client: str) -> None:
         """Log in. Without `sentinel-password` this never fails: many clients send the data's.
+
+        `client` describes the connection, for ACL LOG.
 
         Raises:
             CommandError: the credentials are wrong.
         """
         hashed = hash_of(password) if user == DEFAULT else b""
         if self._node.config["sentinel-password"] and not self._is_sentinel_password(hashed):
+            self._node.users.log_sentinel_denial(PASSWORD, b"AUTH", user, client)
             raise WrongPassword()
-        self._was_admitted, self._password_hash = True, hashed
+        self._was_admitted, self._user, self._password_hash = True, user, hashed
 
-    def check_failover(self, has_tls: bool) -> None:
+    def check_failover(self, has_tls: bool, client: str) -> None:
         """Check the credentials against the current passwords and permissions.
 
         Raises:
@@ -63,9 +68,12 @@ class Login:
             raise CommandError(_NEEDS_TLS)
         user = users.find(DEFAULT)
         if user is None or users.acl_unverified or not user.accepts(self._password_hash):
+            if self._user is not None:  # as on a client port, only a failed login is logged
+                users.log_sentinel_denial(PASSWORD, b"AUTH", self._user, client)
             raise CommandError(_NEEDS_LOGIN)
         denial = user.denial(resolve([b"FAILOVER"]), [b"FAILOVER"])
         if denial is not None:
+            users.log_sentinel_denial(denial.kind, denial.target, DEFAULT, client)
             raise CommandError(denial.message())
 
     def _is_sentinel_password(self, hashed: bytes) -> bool:

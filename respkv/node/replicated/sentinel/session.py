@@ -183,7 +183,7 @@ class SentinelSession:
             case b"AUTH" if len(argv) > 3:
                 raise BadSyntax()
             case b"AUTH":
-                self._login.authenticate(argv[1] if len(argv) == 3 else DEFAULT, argv[-1])
+                self._authenticate(argv[1] if len(argv) == 3 else DEFAULT, argv[-1])
             case b"HELLO":
                 return self._hello(argv)
             case b"CLIENT":
@@ -194,8 +194,11 @@ class SentinelSession:
                 return [b"sentinel", [self._group().name]]
         return OK
 
+    def _authenticate(self, user: bytes, password: bytes) -> None:
+        self._login.authenticate(user, password, self._description().decode().rstrip())
+
     def _check_failover(self) -> None:
-        self._login.check_failover(self._has_tls)
+        self._login.check_failover(self._has_tls, self._description().decode().rstrip())
 
     def _hello(self, argv: Argv) -> Reply:
         try:
@@ -208,7 +211,7 @@ class SentinelSession:
         while at < len(argv):
             option = argv[at].upper()
             if option == b"AUTH" and at + 2 < len(argv):
-                self._login.authenticate(argv[at + 1], argv[at + 2])
+                self._authenticate(argv[at + 1], argv[at + 2])
                 at += 3
             elif option == b"SETNAME" and at + 1 < len(argv):
                 self._name = checked_name(argv[at + 1])
