@@ -119,8 +119,8 @@ class SettingsSync:
         if router is not None:
             router.calls.read_any(command, argv, reader)
         else:
-            node.router.begin_input()
-            node.router.submit_read(reader, command, [argv])
+            node.replica.begin_input()
+            node.replica.submit_read(reader, command, [argv])
 
     def _retry(self, cause: Reply) -> None:
         """Refuse the changes that cannot wait, and begin again with the others."""
