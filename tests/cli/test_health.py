@@ -76,7 +76,7 @@ def test_a_wiped_node_is_to_be_replaced_and_adding_it_warns(tmp_path: Path) -> N
         check = tool(queried, "cluster check").stdout
         assert advice + new_id in check
         assert "cluster add" not in check
-        assert "waiting to join; see its log" in tool(lost, "ping").stderr
+        assert "this node waits to join a cluster" in tool(lost, "ping").stderr
 
         way_out = f"cluster remove {old_id}"
         added = tool(queried, f"cluster add {new_id}")

@@ -21,5 +21,11 @@ def unpack(commit: str, directory: Path) -> Path:
     if packed.returncode:
         raise SystemExit(f"this clone lacks commit {commit}: run `git fetch --unshallow`")
     with tarfile.open(fileobj=BytesIO(packed.stdout)) as archive:
-        archive.extractall(directory, filter="data")
+        extract(archive, directory)
     return directory
+
+
+def extract(archive: tarfile.TarFile, folder: Path | str) -> None:
+    """Unpack an archive, with the `data` filter if Python has it: Debian 12's 3.11.2 does not."""
+    archive.extraction_filter = getattr(tarfile, "data_filter", None)
+    archive.extractall(folder)

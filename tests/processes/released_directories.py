@@ -23,6 +23,7 @@ from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.releases import extract
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 INTACT = "whole"
@@ -183,7 +184,7 @@ def main() -> int:
         with tempfile.TemporaryDirectory() as scratch:
             folder = Path(scratch)
             with tarfile.open(archive) as packed:
-                packed.extractall(folder, filter="data")
+                extract(packed, folder)
             name = archive.name.partition(".")[0]
             verdict = check_restore(source / "fill.py", folder, name)
             if verdict == INTACT:
