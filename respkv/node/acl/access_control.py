@@ -23,11 +23,12 @@ from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.acl.acl_log import PASSWORD, AclLog, AclLogEntry
+from respkv.node.acl.confirmations import Confirmations
 from respkv.node.acl.files import declared_users
 from respkv.node.acl.hash_logins import Credentials, HashLogins
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.internal_client import InternalClient
-from respkv.node.clients.session import CURRENT, UNKNOWN, UNSURE, Session
+from respkv.node.clients.session import UNKNOWN, UNSURE, Session
 from respkv.node.pubsub.broker import PATTERN
 from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
@@ -103,6 +104,7 @@ class AccessControl:
         self._waiting_for_file: list[Callable[[bool], None]] = []
         self._file_refusal = b""
         self._fetched: list[Users] = []  # the newest ACL fetched from a peer, if any
+        self._confirmations = Confirmations(loop, self.synchronize)
         self._logins = 0
         self._logins_confirmed = 0  # logins up to this one were checked against a current ACL
         self._loads = 0
@@ -420,16 +422,7 @@ class AccessControl:
         """Return whether a client must wait until the ACL is confirmed; it is resumed then."""
         if client.acl_state != UNKNOWN:
             return False
-        waits = False
-
-        def confirmed(are_current: bool) -> None:
-            client.acl_state = CURRENT if are_current else UNSURE
-            if waits:
-                self._loop.call_soon(client.resume)
-
-        self.synchronize(confirmed)
-        waits = client.acl_state == UNKNOWN
-        return waits
+        return self._confirmations.must_wait(client)
 
     # --- permission checks -------------------------------------------------------------------
 
