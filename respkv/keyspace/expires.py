@@ -291,8 +291,7 @@ class Deadlines:
         if not records.has(record):
             records.reserve(record)
         records.set(record + LOW, (deadline_ms + 1) & WORD_MASK)
-        if records.get(record + HIGH) != (deadline_ms + 1) >> WORD_BITS:  # a write costs more
-            records.set(record + HIGH, (deadline_ms + 1) >> WORD_BITS)
+        records.set(record + HIGH, (deadline_ms + 1) >> WORD_BITS)
 
     def _join(self, before: int, after: int) -> None:
         self._records.set(RECORD_WORDS * before + AFTER, after)

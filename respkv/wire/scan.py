@@ -13,8 +13,6 @@ if TYPE_CHECKING:
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
 COMPARED_BYTES_MAX: Final = 32
-EMPTY_ARGUMENT_BYTES: Final = 6
-_ONE_ARGUMENT: Final = [b""]
 NAME_SLOTS: Final = 4_096  # a power of two, and several times the number of names
 
 # Command names, in a hash table with linear probing; b"" marks a free slot.
@@ -54,11 +52,8 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
             if data[at] != 0x0D or data[at + 1] != 0x0A or not 0 < missing < LENGTH_MAX:
                 break
             at += 2
-            if missing * EMPTY_ARGUMENT_BYTES > end - at:
-                break
-            argv: Argv = _ONE_ARGUMENT * missing
-            filled: i64 = 0
-            while filled < missing and data[at] == 0x24:  # "$"
+            argv: Argv = []
+            while missing and data[at] == 0x24:  # "$"
                 length = data[at + 1] - 0x30
                 at += 2
                 digit = data[at] - 0x30
@@ -72,26 +67,25 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
                 stop = at + length
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
-                if not filled and length:
-                    argv[0] = _names[_find_slot(data, at, length)] or data[at:stop]
-                elif filled == 1 and length == len(key) and _matches_at(key, data, at):
-                    argv[1] = key  # reuse the object, and its cached hash
+                if not argv and length:
+                    argv.append(_names[_find_slot(data, at, length)] or data[at:stop])
+                elif len(argv) == 1 and length == len(key) and _matches_at(key, data, at):
+                    argv.append(key)  # reuse the object, and its cached hash
                 else:
-                    argv[filled] = data[at:stop]
+                    argv.append(data[at:stop])
                 at = stop + 2
-                filled += 1
-            if filled < missing:
+                missing -= 1
+            if missing:
                 break
             if len(argv) != count or argv[0] != name:
                 if run:
                     runs.append((run, data[run_start:start]))
+                    run = []
                     run_start = start
-                run = [argv]
                 name, count = argv[0], len(argv)
-            else:
-                run.append(argv)
             if count > 1:
                 key = argv[1]
+            run.append(argv)
             start = at
     except IndexError:  # the last command is incomplete
         pass
