@@ -69,21 +69,16 @@ BUGS = [
         profile="stalls",
     ),
     PlantedBug(
+        "lease read on a leader that lags behind its commit index",
+        "replica/core/reads.py",
+        [(" and self.applied_index >= self.raft.commit_index", "")],
+        test="tests/node/replicated/test_confirmed_reads.py::"
+        "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
+    ),
+    PlantedBug(
         "lease read of uncommitted script writes",
         "replica/core/reads.py",
-        [
-            (
-                """\
-            not self.serving
-            or self.is_ahead
-            or not self.is_idle(client)
-""",
-                """\
-            not self.serving
-            or not self.is_idle(client)
-""",
-            )
-        ],
+        [("self.serving and not self.is_ahead and self.applied", "self.serving and self.applied")],
         profile="clocks",
         share="scripts",
     ),

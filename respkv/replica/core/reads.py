@@ -51,7 +51,14 @@ class ReadPath(ReplicaBase):
         """Return whether the keyspace is known to hold every acknowledged write, and no other."""
         if self._reads_without_quorum:
             return True
-        return self.raft.offers_lease and self.serving and not self.is_ahead and self._use_lease()
+        return self.raft.offers_lease and self._holds_committed_state() and self._use_lease()
+
+    def _holds_committed_state(self) -> bool:
+        """Return whether this leader's keyspace is exactly the state at its commit index.
+
+        Followers acknowledge forwarded writes and serve reads, even while the leader lags behind.
+        """
+        return self.serving and not self.is_ahead and self.applied_index >= self.raft.commit_index
 
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         """Answer a run of a read-only command: linearizable, and after the client's writes."""
@@ -228,8 +235,7 @@ class ReadPath(ReplicaBase):
         """
         from_ms = self.raft.read_rounds.lease_from_ms
         if (
-            not self.serving
-            or self.is_ahead
+            not self._holds_committed_state()
             or not self.is_idle(client)
             or self.runtime.monotonic_ms() >= from_ms + LEASE_MS
         ):

@@ -1,6 +1,7 @@
-"""A read that an earlier ReadIndex round has confirmed still follows its client's writes."""
+"""A read that needs no ReadIndex round of its own still sees every acknowledged write."""
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.snapshots import live
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 
@@ -20,3 +21,16 @@ def test_a_read_waits_while_a_rebuilt_replica_replays_the_clients_write(
     replica.wants_pause = False
     replica.log_writer.touch(replica)
     assert client.replies(2)[1] == b"new"
+
+
+def test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged() -> None:
+    with SimulatedReplicatedCluster("--read-consistency", "lease") as group:
+        leader, reader = group.leader(), group.leader().raw_client()
+        replica = leader.machine.node.replica
+        assert leader.call("GET", "key") is None  # obtains the lease
+        replica.wants_pause = True  # as while the server writes a snapshot itself
+        assert group.followers()[0].call("SET", "key", "new") == b"OK"
+        reader.send("GET", "key")
+        group.advance(0.1)
+        live.resume(replica, replica.log_writer)
+        assert reader.reply() == b"new"
