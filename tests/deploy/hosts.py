@@ -2,6 +2,7 @@
 
 import shlex
 import shutil
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -50,6 +51,8 @@ class Host:
                     self.services[name].stop()
                     self.services[name].start()
                     self.services[name].wait_for_start()
+                case ["reload", name]:
+                    self.services[name].reload()
                 case _:
                     raise AssertionError(f"unexpected: systemctl {request}")
 
@@ -96,6 +99,16 @@ class Deployment:
             shutil.copytree(self._secrets, node.machine.path(SECRETS))
             node.follow(start)
         self.nodes[0].follow_until_it_works(check)
+
+    def renew_certificate(self, node: Host) -> None:
+        """Give one node a new certificate, and wait until it presents that."""
+        (create,) = step("2. Create the secrets")
+        self.own.follow(f"cd {SECRETS} && {create.splitlines()[-1]}")
+        for name in ("node.crt", "node.key"):
+            shutil.copy(self._secrets / name, node.machine.path(HOME))
+        node.follow(*step("Renew the certificate"))
+        renewed = (self._secrets / "node.crt").read_text()
+        wait_until(lambda: ssl.get_server_certificate((node.machine.address, 6379)) == renewed)
 
     def application(self) -> redis.Redis:
         """Return a plain client of HAProxy's address, without timeouts or retries."""

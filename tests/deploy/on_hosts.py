@@ -167,7 +167,7 @@ def run(directory: Path) -> None:
     assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)
     first.services["respkv-backup"].stop()
     first.follow(verify_backup)
-    first.services["respkv"].reload()
+    deployment.renew_certificate(first)
     for block in step("Maintenance"):
         first.follow(block)
     with deployment.client_of(first) as client:
