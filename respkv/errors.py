@@ -205,6 +205,15 @@ class NotForSubscribers(CommandError):
         )
 
 
+class NeedsUpgrade(CommandError):
+    """A command or option that a node of the previous release would not understand."""
+
+    default_text = (
+        b"ERR this command or option is not supported by the previous release: upgrade all nodes, "
+        b"then run `respkv cluster upgrade`"
+    )
+
+
 class HugeCommand(CommandError):
     """A command would block other clients for too long, and `refuse-huge-commands` is on."""
 

@@ -90,6 +90,7 @@ class Command:
         categories: tuple[str, ...],
         tips: tuple[str, ...],
         in_transaction: Handler | None = None,
+        since: int = 0,
     ) -> None:
         self.name: bytes = name.encode()  # upper case; "OBJECT|FREQ" for a subcommand
         self.display_name: str = name.lower()
@@ -108,6 +109,7 @@ class Command:
         self.own_handler: Handler = handler
         self.in_transaction: Handler | None = in_transaction  # None: EXEC runs the handler
         self.is_subcommand = "|" in name
+        self.since = since
 
     def with_handler(self, handler: Handler) -> "Command":
         """Return a copy of this command with another handler."""
@@ -121,6 +123,7 @@ class Command:
             self.categories,
             self.tips,
             self.in_transaction,
+            self.since,
         )
         other.display_name = self.display_name
         return other
@@ -245,6 +248,7 @@ def command(
     categories: tuple[str, ...] = (),
     tips: tuple[str, ...] = (),
     in_transaction: Handler | None = None,
+    since: int = 0,
 ) -> Callable[[HandlerT], HandlerT]:
     """Declare the decorated function as the handler of a command.
 
@@ -259,6 +263,7 @@ def command(
         categories: ACL categories besides those implied by `flags` and `group`. A "-" prefix
             removes an implied one.
         in_transaction: for a CONNECTION command, the handler that EXEC runs instead.
+        since: the semantics that introduced the command, which is refused until they are in use.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)
@@ -275,6 +280,7 @@ def command(
             acl_categories(flags, group, categories),
             tips,
             in_transaction,
+            since,
         )
         add(declared)
         return handler

@@ -15,6 +15,7 @@ from respkv.commands.table import (
 )
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
+from respkv.entry import SEMANTICS as NEWEST_SEMANTICS
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function, Libraries
 from respkv.keyspace.command_stats import CommandStats
@@ -290,6 +291,10 @@ class Node:
         allowed = self.config["enable-debug-command"]
         if allowed != "yes" and not (allowed == "local" and client.is_local):
             raise CommandError(DEBUG_REFUSED_ERROR)
+
+    def semantics_in_use(self) -> int:
+        """Return the semantics that every member of the cluster is known to support."""
+        return NEWEST_SEMANTICS if self.cluster is None else self.cluster.view.semantics
 
     def must_wait(self, client: Session, command: Command, writes: bool) -> bool:
         """Return whether CLIENT PAUSE holds this command. `writes`: the command may write.

@@ -25,7 +25,7 @@ from respkv.commands.table import (
     lookup,
     resolve,
 )
-from respkv.errors import CommandError, Discarded, HugeCommand, NotForSubscribers
+from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
 from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import Node
@@ -110,6 +110,7 @@ class Dispatcher(Session):
             or not self.authenticated
             or command.flags & NEVER_FAST
             or command.subcommands
+            or (command.since != 0 and command.since > node.semantics_in_use())
             or not command.accepts(count)
             or (count > LONG_ITEMS and node.limits.refuses_huge)
             or self.is_resp2_subscriber
@@ -202,6 +203,8 @@ class Dispatcher(Session):
                     self.wait_with([argv])
                     return
                 node.users.check(self, command, argv)
+            if command.since > node.semantics_in_use() and not node.loading:
+                raise NeedsUpgrade
             if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
                 raise HugeCommand
             if self.is_resp2_subscriber and command.name not in ALLOWED_TO_SUBSCRIBERS:
