@@ -3,14 +3,16 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
-from respkv.keyspace.rdb.payload import body_bytes, seal
-from respkv.keyspace.rdb.values import dump_value, load_value
+from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
+from respkv.keyspace.rdb.values import STREAM_2, Neutral, dump_value, load_value
+from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.wire.reply import OK
 
 FREQUENCY_MAX: Final = 255
@@ -34,7 +36,7 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     ttl_ms = parse_int64(argv[2])
     if ttl_ms < 0:
         raise CommandError(b"ERR Invalid TTL value, must be >= 0")
-    neutral = load_value(argv[3], body_bytes(argv[3]))
+    neutral = _load(keyspace, argv[3])
     value = packed_if_small(value_of(shift_times(neutral, -keyspace.clock_offset_ms)))
     now_ms = keyspace.to_unix_ms(keyspace.now_ms)
     deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
@@ -56,6 +58,14 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
          keys=(1, 1, 1), access="OW update", categories=("keyspace", "dangerous"))  # fmt: skip
 def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
     return restore(keyspace, argv)
+
+
+def _load(keyspace: Keyspace, payload: bytes) -> Neutral:
+    size, version = body_bytes(payload), version_of(payload)
+    # Some migration tools put an old version on a value of a new type.
+    if version > REDIS_7_0 or payload[0] > STREAM_2:
+        accepts_newer_option(keyspace)
+    return load_value(payload, size, version)
 
 
 class Options:

@@ -1,4 +1,4 @@
-"""Redis' RDB serialization of values (version 10, Redis 7.0), for DUMP, RESTORE and RDB files.
+"""The RDB serialization of values in Redis and Valkey, for DUMP, RESTORE and RDB files.
 
 Pure functions convert between bytes and neutral values; `containers` converts those to respkv's
 types and back. Every size in a payload is checked against the remaining bytes, so work and memory

@@ -4,16 +4,21 @@ from functools import cache
 from typing import Any, Final
 
 from respkv.errors import BadPayload
+from respkv.keyspace.rdb.versions import REDIS_7_0, is_known
 
-VERSION: Final = 10  # of RDB, in Redis 7.0
 FOOTER_BYTES: Final = 10
 
 
-def seal(body: bytes) -> bytes:
+def seal(body: bytes, version: int = REDIS_7_0) -> bytes:
     """Return a payload that holds `body`."""
-    version = VERSION.to_bytes(2, "little")
-    checksum: int = _crc64()(version, _crc64()(body))  # continued, to copy the body only once
-    return b"".join([body, version, checksum.to_bytes(8, "little")])
+    number = version.to_bytes(2, "little")
+    checksum = crc64(number, crc64(body))  # continued, to copy the body only once
+    return b"".join([body, number, checksum.to_bytes(8, "little")])
+
+
+def version_of(payload: bytes) -> int:
+    """Return the RDB version of a payload."""
+    return int.from_bytes(payload[-10:-8], "little")
 
 
 def body_bytes(payload: bytes) -> int:
@@ -25,16 +30,17 @@ def body_bytes(payload: bytes) -> int:
     size = len(payload) - FOOTER_BYTES
     if (
         size < 0
-        or int.from_bytes(payload[-10:-8], "little") > VERSION
-        or _checksum(memoryview(payload)[:-8]) != payload[-8:]
+        or not is_known(version_of(payload))
+        or crc64(memoryview(payload)[:-8]) != int.from_bytes(payload[-8:], "little")
     ):
         raise BadPayload
     return size
 
 
-def _checksum(data: bytes | memoryview) -> bytes:
-    checksum: int = _crc64()(data)
-    return checksum.to_bytes(8, "little")
+def crc64(data: bytes | memoryview, previous: int = 0) -> int:
+    """Return the checksum of payloads and files, continued from that of the preceding bytes."""
+    checksum: int = _crc64()(data, previous)
+    return checksum
 
 
 @cache

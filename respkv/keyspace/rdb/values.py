@@ -19,6 +19,7 @@ from respkv.keyspace.rdb.primitives import (
     pack_strings,
 )
 from respkv.keyspace.rdb.streams import dump_stream, load_stream
+from respkv.keyspace.rdb.versions import REDIS_7_0
 
 Neutral = tuple[str, Any]
 
@@ -38,25 +39,34 @@ STREAM: Final = 15
 HASH_LISTPACK: Final = 16
 ZSET_LISTPACK: Final = 17
 LIST_QUICKLIST_2: Final = 18
-STREAM_2: Final = 19
+STREAM_2: Final = 19  # the last type of Redis 7.0
+SET_LISTPACK: Final = 20
 
 NODE_PLAIN: Final = 1  # a quicklist node that holds one long item
 _NODE_PACKED: Final = 2
 
 
-def load_value(body: bytes, size: int = -1) -> Neutral:
+def load_value(body: bytes, size: int = -1, version: int = REDIS_7_0) -> Neutral:
     """Return the value in the first `size` bytes; bytes after it are ignored, as in Redis.
 
     Raises:
         BadDataFormat: there is no value, or it is empty.
     """
     reader = Reader(body, size)
-    kind = reader.byte()
+    return read_value(reader, reader.byte(), version)
+
+
+def read_value(reader: Reader, kind: int, version: int) -> Neutral:
+    """Read exactly one value of the type `kind`, as that RDB version defines it.
+
+    Raises:
+        BadDataFormat: the type is unknown, or the value is malformed or empty.
+    """
     if kind == STRING:
         return "string", reader.string()
     if kind in (LIST, LIST_ZIPLIST, LIST_QUICKLIST, LIST_QUICKLIST_2):
         return "list", _checked(_list_items(kind, reader), 1)
-    if kind in (SET, SET_INTSET):
+    if kind in (SET, SET_INTSET, SET_LISTPACK):
         return "set", _checked(_set_items(kind, reader), 1)
     if kind in (HASH, HASH_ZIPMAP, HASH_ZIPLIST, HASH_LISTPACK):
         return "hash", _checked(_hash_items(kind, reader), 2)
@@ -115,6 +125,8 @@ def _list_items(kind: int, reader: Reader) -> list[bytes]:
 def _set_items(kind: int, reader: Reader) -> list[bytes]:
     if kind == SET_INTSET:
         return intset_items(reader.string())
+    if kind == SET_LISTPACK:
+        return listpack_items(reader.string())
     return reader.strings(reader.count())
 
 

@@ -1,0 +1,24 @@
+"""The versions of the RDB format.
+
+Redis and Valkey share versions up to 11. Since then each has numbered its own, and the same type
+or opcode may mean different things in the two.
+"""
+
+from typing import Final
+
+REDIS_7_0: Final = 10  # what respkv writes, unless a value needs a newer version
+REDIS_7_2: Final = 11  # also Valkey 7.2 to 8.1
+REDIS_7_4: Final = 12  # to Redis 8.4
+REDIS_8_6: Final = 13
+REDIS_8_8: Final = 14
+VALKEY_9: Final = 80
+
+
+def is_known(version: int) -> bool:
+    """Return whether respkv reads this version."""
+    return version <= REDIS_8_8 or version == VALKEY_9
+
+
+def is_valkey(version: int) -> bool:
+    """Return whether types and opcodes have Valkey's meaning."""
+    return version >= VALKEY_9
