@@ -4,6 +4,7 @@ import argparse
 import gc
 import logging
 import os
+import pickle
 import signal
 import sys
 import time
@@ -23,7 +24,6 @@ from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
 
 IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # in the worker processes
-SEEDS_PER_WORKER = 200
 
 
 @dataclass
@@ -49,6 +49,29 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
         gc.collect()
         gc.enable()
         logging.disable(logging.NOTSET)  # other tests may run in this process next
+
+
+def _run_in_worker(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
+    """Run one seed in a fork, whose exit frees its objects faster than the garbage collector."""
+    if not gc.get_freeze_count():  # the first seed fills the caches that the forks inherit
+        return run_seed(simulation, seed, seconds)
+    read_end, write_end = os.pipe()
+    child = os.fork()
+    if child == 0:
+        try:
+            gc.disable()
+            logging.disable(logging.CRITICAL)
+            with open(write_end, "wb") as pipe:
+                pickle.dump(_result_of(simulation, seed, seconds), pipe)
+            os._exit(0)
+        finally:
+            traceback.print_exc()
+            os._exit(1)
+    os.close(write_end)
+    with open(read_end, "rb") as pipe:
+        pickled = pipe.read()
+    code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    return Result(seed, {}, 0, f"the process exited with {code}") if code else pickle.loads(pickled)
 
 
 def _result_of(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
@@ -98,14 +121,13 @@ def seeds_of(arguments: argparse.Namespace) -> list[int]:
 def _results(
     run: Callable[[int], Result], seeds: list[int], jobs: int
 ) -> Generator[Result, None, None]:
-    """Yield results in seed order. Workers are replaced periodically, as each seed slows them."""
-    step = jobs * SEEDS_PER_WORKER
-    for some in [seeds[first : first + step] for first in range(0, len(seeds), step)]:
-        pool = ProcessPoolExecutor(min(jobs, len(some)), None, signal.signal, IGNORE_INTERRUPT)
-        try:
-            yield from pool.map(run, some)
-        finally:
-            pool.shutdown(cancel_futures=True)
+    """Yield results in seed order."""
+    workers = max(1, min(jobs, len(seeds)))
+    pool = ProcessPoolExecutor(workers, None, signal.signal, IGNORE_INTERRUPT)
+    try:
+        yield from pool.map(run, seeds)
+    finally:
+        pool.shutdown(cancel_futures=True)
 
 
 def add_up(
@@ -116,7 +138,7 @@ def add_up(
 ) -> Totals:
     """Run seeds until all are done, --minutes or --failures is reached, or Ctrl-C is pressed."""
     totals = Totals()
-    run = partial(run_seed, simulation, seconds=arguments.seconds)
+    run = partial(_run_in_worker, simulation, seconds=arguments.seconds)
     started = time.monotonic()
     with suppress(KeyboardInterrupt), closing(_results(run, seeds, arguments.jobs)) as results:
         for result in results:
