@@ -1,9 +1,10 @@
-"""Client ids in replicated mode, unique across the cluster."""
+"""Identifies clients: ids that are unique across replicated mode, and the HTTP process' name."""
 
 from collections.abc import Iterator
 from itertools import count
 from typing import Final
 
+HTTP_CLIENT_NAME: Final = "respkv-http"  # of the connections of `respkv http`, in CLIENT LIST
 STEP: Final = 1 << 24  # JavaScript needs ids below 2**53: that is 500 million clients
 
 

@@ -151,7 +151,13 @@ class CommandStats:
         """Record calls that waited together from `since`, the arrival of the first, until now."""
         waits = self.waits[kind]
         waits.calls += calls
-        waits.seconds += calls * (self.clock() - since)
+        seconds = self.clock() - since
+        waits.seconds += calls * seconds
+        if self.counts_durations and seconds >= 0.0:
+            bucket = bucket_of(int(seconds * 1e9))  # no upper limit: a failover takes seconds
+            while len(waits.by_bucket) <= bucket:
+                waits.by_bucket.append(Counter())
+            waits.by_bucket[bucket].value += calls
 
     def name_of(self, handler: Any, argv: list[bytes]) -> str:
         """Return the name of the command that a handler runs."""

@@ -12,6 +12,7 @@ from respkv.keyspace.command_stats import MICROSECOND, CommandTimes, bucket_uppe
 from respkv.node.cluster_service import PublishCounters
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD
+from respkv.node.stats.activity import activity_fields
 from respkv.replica.apply import transaction
 from respkv.scripts.engine import memory_bytes
 from respkv.system import system
@@ -434,6 +435,10 @@ def _partitions(node: Node) -> Fields:
     }
 
 
+def _activity(node: Node) -> Fields:
+    return activity_fields(node.command_stats, node.clients.values())
+
+
 def _keyspace(node: Node) -> Fields:
     """Return the key counts of DBSIZE. Cluster mode counts only the partitions led here."""
     keys: dict[int, int] = {}
@@ -466,11 +471,12 @@ _SECTIONS: Final = {
     "tls": _tls,
     "respkv": _respkv,
     "partitions": _partitions,
+    "activity": _activity,
     "keyspace": _keyspace,
 }
 _OMITTED_IF_EMPTY: Final = frozenset(("tls",))  # sections that are omitted while empty
 _TITLES: Final = {"cpu": "CPU", "tls": "TLS"}
-_ON_REQUEST: Final = frozenset(("commandstats", "latencystats", "partitions"))
+_ON_REQUEST: Final = frozenset(("commandstats", "latencystats", "partitions", "activity"))
 
 
 def _line(line: str) -> str:

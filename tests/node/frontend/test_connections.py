@@ -69,7 +69,9 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
                 client.response_callbacks.clear()
                 text = client.execute_command("INFO", *wanted).decode()
             titles = [line for line in text.split("\r\n") if line.startswith("# ")]
-            sections.append({*titles} - {"# Latencystats", "# Respkv", "# Partitions"})
+            sections.append(
+                {*titles} - {"# Latencystats", "# Respkv", "# Partitions", "# Activity"}
+            )
         assert sections[1] == sections[0], wanted
 
 

@@ -1,0 +1,46 @@
+"""INFO activity: cumulative latency histograms, from which the dashboard computes percentiles.
+
+The percentiles of INFO latencystats cover the whole uptime, exclude fsync and replication, and
+cannot be combined across nodes. Histograms can be subtracted and added.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import Final
+
+from respkv.cluster.client_ids import HTTP_CLIENT_NAME
+from respkv.commands.table import READONLY, lookup
+from respkv.keyspace.command_stats import (
+    MICROSECOND,
+    CommandStats,
+    CommandTimes,
+    bucket_upper_bound,
+)
+from respkv.node.clients.session import Session
+
+MERGED_BUCKETS: Final = 4  # a power of two; a reported bucket is then at most 12.5 % wide
+
+
+def activity_fields(stats: CommandStats, clients: Iterable[Session]) -> dict[str, object]:
+    """Return the fields of the section."""
+    reads = [
+        times
+        for name, times in stats.spent.items()
+        if (command := lookup(name.encode())) is not None and command.flags & READONLY
+    ]
+    http_name = HTTP_CLIENT_NAME.encode()
+    return {
+        "http_clients": sum([client.name == http_name for client in clients]),
+        "write_wait_histogram_usec": _histogram([stats.waits["write"]]),
+        "read_wait_histogram_usec": _histogram([stats.waits["read"]]),
+        "read_execution_histogram_usec": _histogram(reads),
+    }
+
+
+def _histogram(parts: list[CommandTimes]) -> str:
+    """Format the sum of histograms as `upper bound=calls,...`."""
+    merged: Counter[int] = Counter()
+    for times in parts:
+        for bucket, calls in times.durations().items():
+            merged[bucket_upper_bound(bucket | (MERGED_BUCKETS - 1)) // MICROSECOND + 1] += calls
+    return ",".join([f"{bound}={calls}" for bound, calls in sorted(merged.items())])
