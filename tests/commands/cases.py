@@ -1,24 +1,36 @@
 """Collects the command cases and session scripts that the test modules here declare."""
 
+import functools
 from importlib import import_module
 from pathlib import Path
 
-from tests.commands.comparison import COMPARED
+from tests.commands.comparison import Compared
 
 SESSION_MODULES = ("test_sessions_against_reference", "test_pubsub")
-NOT_SEARCHED = "test_recorded_replies"  # imports this module
+NOT_SEARCHED = ("test_recorded_replies", "test_comparison")  # these import this module
+
+
+@functools.cache
+def declared() -> list[tuple[str, Compared]]:
+    """Return each set of cases, with the name of its module relative to this package."""
+    folder = Path(__file__).parent
+    found = []
+    for path in sorted(folder.rglob("test_*.py")):
+        if path.stem not in NOT_SEARCHED:
+            name = ".".join(path.relative_to(folder).with_suffix("").parts)
+            members = vars(import_module(f"{__package__}.{name}"))
+            tests = [member for key, member in members.items() if key.startswith("test_")]
+            found += [(name, test.compared) for test in tests if hasattr(test, "compared")]
+            if name in SESSION_MODULES:
+                found.append((name, Compared(members["SCRIPTS"], are_sessions=True)))
+    return found
 
 
 def command_cases() -> list[tuple[str, str]]:
     """Return the name and lines of every `replies_test` case, in a fixed order."""
-    folder = Path(__file__).parent
-    for path in folder.rglob("test_*.py"):
-        if path.stem != NOT_SEARCHED:
-            import_module(".".join([__package__, *path.relative_to(folder).with_suffix("").parts]))
-    return sorted({case for cases in COMPARED for case in cases.items()})
+    return [case for _, each in declared() if not each.are_sessions for case in each.cases.items()]
 
 
 def session_scripts() -> list[tuple[str, str]]:
     """Return the name and lines of every multi-connection script."""
-    modules = [import_module(f"tests.commands.{name}") for name in SESSION_MODULES]
-    return [script for module in modules for script in module.SCRIPTS.items()]
+    return [case for _, each in declared() if each.are_sessions for case in each.cases.items()]

@@ -8,6 +8,7 @@ wording.
 import os
 import re
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final
 
 import pytest
@@ -15,7 +16,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.commands.prose import without_prose
-from tests.commands.reference import Argv, Ours, Reference, Served, split
+from tests.commands.reference import REDIS_7, Argv, Ours, Reference, Served, split
+from tests.commands.sessions import differences
 
 EXAMPLES: Final = int(os.environ.get("RESPKV_EXAMPLES", "40"))
 shared: Final = settings(
@@ -45,33 +47,64 @@ UNORDERED: Final = {
 SCANS: Final = frozenset((b"HSCAN", b"SCAN", b"SSCAN", b"ZSCAN"))  # [cursor, elements]
 MODES: Final = ("handlers 2", "handlers 3", "server 2", "server 3", "transaction 2")
 
-COMPARED: Final[list[dict[str, str]]] = []  # the cases of every imported `replies_test`
-
 # A set, map or push is a tuple of its type byte and its items
 Parsed = bytes | list["Parsed"] | tuple[bytes, list["Parsed"]]
 
 
-def replies_test(cases: dict[str, str]) -> Callable[..., None]:
-    """Return a test that compares each case's replies with those of Redis, in every mode."""
-    COMPARED.append(cases)
+@dataclass(frozen=True)
+class Compared:
+    """The cases of one test, by name, and the reference server whose replies they expect."""
 
+    cases: dict[str, str]
+    kind: str = REDIS_7
+    are_sessions: bool = False
+
+
+def replies_test(cases: dict[str, str], kind: str = REDIS_7) -> Callable[..., None]:
+    """Return a test that compares each case's replies with a reference server's, in every mode."""
+
+    @pytest.mark.reference
     @pytest.mark.parametrize("mode", MODES)
     @pytest.mark.parametrize("name", cases)
-    def test(name: str, mode: str, reference: Reference, handlers: Ours, served: Served) -> None:
-        run(cases[name], mode, reference, handlers, served)
+    def test(
+        name: str, mode: str, handlers: Ours, served: Served, request: pytest.FixtureRequest
+    ) -> None:
+        run(cases[name], mode, request.getfixturevalue(kind), handlers, served)
 
+    test.compared = Compared(cases, kind)
     return test
 
 
-def sequences_test(sequences: st.SearchStrategy[list[Argv]]) -> Callable[..., None]:
-    """Return a test that compares the replies to Hypothesis sequences with those of Redis."""
+def sessions_test(scripts: dict[str, str], kind: str) -> Callable[..., None]:
+    """Return a test that plays scripts of `tests.commands.sessions` on a reference server too."""
 
+    @pytest.mark.reference
+    @pytest.mark.parametrize("resp", [2, 3])
+    @pytest.mark.parametrize("name", scripts)
+    def test(name: str, resp: int, served: Served, request: pytest.FixtureRequest) -> None:
+        assert differences(scripts[name], resp, request.getfixturevalue(kind), served) == []
+
+    test.compared = Compared(scripts, kind, are_sessions=True)
+    return test
+
+
+def sequences_test(
+    sequences: st.SearchStrategy[list[Argv]], kind: str = REDIS_7
+) -> Callable[..., None]:
+    """Return a test that compares the replies to Hypothesis sequences with a reference server's."""
+
+    @pytest.mark.reference
     @pytest.mark.parametrize("through", ["handlers", "server"])
     @shared
     @given(sequences, st.sampled_from([2, 3]))
     def test(
-        reference: Reference, served: Served, through: str, sequence: list[Argv], resp: int
+        request: pytest.FixtureRequest,
+        served: Served,
+        through: str,
+        sequence: list[Argv],
+        resp: int,
     ) -> None:
+        reference = request.getfixturevalue(kind)
         reference.clear()
         served.clear()
         check(sequence, resp, reference, Ours() if through == "handlers" else served)
@@ -131,7 +164,8 @@ def sort_elements(argv: Argv, reply: Parsed, resp: int) -> Parsed:
         return reply
     width = UNORDERED[name][resp - 2]
     if name in SCANS and isinstance(reply, list):
-        return [reply[0], _sorted(reply[1], width)]
+        only_names = {b"NOVALUES", b"NOSCORES"}.intersection(map(bytes.upper, argv[3:]))
+        return [reply[0], _sorted(reply[1], 1 if only_names else width)]
     return _sorted(reply, width)
 
 

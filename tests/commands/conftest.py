@@ -1,10 +1,11 @@
 """Fixtures of the differential tests."""
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
-from tests.commands.reference import Ours, Reference, Served
+from tests.commands.reference import REDIS_8, VALKEY, Ours, Reference, Served
 from tests.commands.replicated.differences import LEFT_OUT, ON_ONE_NODE, is_among
 from tests.commands.replicated.group import Group
 
@@ -48,6 +49,36 @@ def server(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> It
     reference = Reference(tmp_path_factory.mktemp("redis"))
     yield reference
     reference.close()
+
+
+@pytest.fixture(scope="session")
+def valkey_server(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[Reference]:
+    with closing(Reference(tmp_path_factory.mktemp("valkey"), kind=VALKEY)) as reference:
+        yield reference
+
+
+@pytest.fixture
+def valkey(valkey_server: Reference) -> Reference:
+    """The session's valkey-server 9.1, with all databases flushed."""
+    valkey_server.clear()
+    return valkey_server
+
+
+@pytest.fixture(scope="session")
+def redis_8_server(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[Reference]:
+    with closing(Reference(tmp_path_factory.mktemp("redis_8"), kind=REDIS_8)) as reference:
+        yield reference
+
+
+@pytest.fixture
+def redis_8(redis_8_server: Reference) -> Reference:
+    """The session's redis-server 8.8, with all databases flushed."""
+    redis_8_server.clear()
+    return redis_8_server
 
 
 @pytest.fixture(scope="session")

@@ -11,6 +11,7 @@ from respkv.clock import Rng
 from respkv.commands.introspection.describe import text_of
 from respkv.commands.introspection.syntax import Argument, parse_syntax
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
+from tests.commands.newer.versions import is_changed, is_new, is_newer
 from tests.commands.reference import Argv, split
 
 # Commands whose replies differ from Redis by design or depend on time; they have their own tests.
@@ -19,7 +20,7 @@ EXCLUDED: Final = frozenset(
     TTL PTTL TIME INFO LASTSAVE SAVE BGSAVE SHUTDOWN DEBUG COMMAND MEMORY|USAGE MEMORY|STATS
     MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE OBJECT|FREQ OBJECT|IDLETIME OBJECT|REFCOUNT
     XINFO|CONSUMERS XINFO|STREAM XPENDING PFDEBUG PFSELFTEST PUBLISH SPUBLISH SWAPDB MOVE
-    EXPIRETIME PEXPIRETIME DBSIZE""".split()
+    EXPIRETIME PEXPIRETIME DBSIZE HTTL HPTTL""".split()
 )
 
 
@@ -128,7 +129,8 @@ def _commands() -> list[Command]:
     ]
 
 
-COMMANDS: Final = _commands()
+COMMANDS: Final = [command for command in _commands() if not is_new(command)]  # of Redis 7.0
+CHANGED_COMMANDS: Final = list(filter(is_changed, _commands()))  # new, or with new options
 _parsed: Final = cache(parse_syntax)
 
 
@@ -138,9 +140,13 @@ def _keys_of(group: str) -> Words:
 
 
 class CallGenerator:
-    """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot."""
+    """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot.
 
-    def __init__(self, rng: Rng, tag: bytes = b"") -> None:
+    Calls have only the commands and options of Redis 7.0, unless `newer` is set.
+    """
+
+    def __init__(self, rng: Rng, tag: bytes = b"", newer: bool = False) -> None:
+        self._newer = newer
         self._rng = rng
         self._tag = tag
         self._keys = Words("x")
@@ -157,13 +163,28 @@ class CallGenerator:
         self._keys = _keys_of(command.group)
         self._is_lex = b"LEX" in command.name
         argv = command.name.split(b"|")
-        for argument in _parsed(text_of(command).syntax):
-            argv += self._argument(argument)
+        argv += self._sequence(_parsed(text_of(command).syntax))
         return self._mutated(argv) if self._rng.below(10) == 0 else argv
 
     def generate_any(self) -> Argv:
         """Return a random call of a random command."""
-        return self.generate(COMMANDS[self._rng.below(len(COMMANDS))])
+        commands = CHANGED_COMMANDS if self._newer and self._rng.below(3) == 0 else COMMANDS
+        return self.generate(commands[self._rng.below(len(commands))])
+
+    def _available(self, arguments: list[Argument]) -> list[Argument]:
+        return [each for each in arguments if self._newer or not is_newer(each.since)]
+
+    def _sequence(self, arguments: list[Argument]) -> Argv:
+        """Return the words of consecutive arguments; a newer call's counts are mostly right."""
+        words: Argv = []
+        follows_count = False
+        for argument in self._available(arguments):
+            added = self._argument(argument)
+            if follows_count and self._newer and self._rng.below(10):
+                words[-1] = b"%d" % (len(added) // max(1, len(argument.arguments)))
+            follows_count = bool(added) and argument.name.startswith("num")
+            words += added
+        return words
 
     def _argument(self, argument: Argument) -> Argv:
         rng = self._rng
@@ -179,10 +200,10 @@ class CallGenerator:
         if argument.type == "pure-token":
             return words
         if argument.type == "oneof":
-            parts = argument.arguments
+            parts = self._available(argument.arguments)
             return words + self._argument(parts[self._rng.below(len(parts))])
         if argument.type == "block":
-            return words + [word for part in argument.arguments for word in self._argument(part)]
+            return words + self._sequence(argument.arguments)
         if argument.type == "key":
             return [*words, self._tag + self._keys.pick(self._rng)]
         name = argument.name.lower()

@@ -1,7 +1,8 @@
 """Masks the prose in replies, so that tests compare only its structure with redis-server.
 
-respkv documents its commands in its own words. Field names, versions, flags, arguments and the
-syntax lines of HELP are protocol, and stay in the masked reply.
+respkv documents its commands in its own words. Field names, versions, flags and arguments are
+protocol, and stay in the masked reply. Of HELP, only the heading stays, since no one reference
+server has all subcommands; `syntax_lines` returns the rest.
 """
 
 import re
@@ -28,8 +29,12 @@ def without_prose(reply: bytes) -> bytes:
 
 
 def _masked_help(reply: re.Match[bytes]) -> bytes:
-    lines = _DESCRIPTION.sub(b"+    PROSE\r\n", reply[1])
-    return b"*%d\r\n%b" % (lines.count(b"\r\n"), lines)
+    return b"*2\r\n%b\r\n+PROSE\r\n" % reply[1].partition(b"\r\n")[0]
+
+
+def syntax_lines(reply: bytes) -> set[bytes]:
+    """Return the lines of a HELP reply that are not descriptions."""
+    return set(_DESCRIPTION.sub(b"", reply).splitlines()[1:])
 
 
 def _masked_lolwut(reply: re.Match[bytes]) -> bytes:

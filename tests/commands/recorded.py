@@ -1,6 +1,6 @@
-"""Replies of redis-server to the command cases, recorded so that tests can run without it.
+"""Replies of the reference servers to the command cases, recorded for tests that run without them.
 
-python -m tests.commands.recorded --write
+python -m tests.commands.recorded --write [TEST_FILE ...]
 
 The default tier compares respkv with the recording, and the `reference` tier compares the
 recording with a real server.
@@ -12,17 +12,17 @@ import hashlib
 import json
 import tempfile
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.commands.cases import command_cases, session_scripts
+from tests.commands.cases import declared
 from tests.commands.comparison import comparable
 from tests.commands.reference import Ours, Reference, Server, split
 from tests.commands.sessions import replies
 from tests.harness.reference_programs import unpack_reference
 
-RECORDING = Path(__file__).with_name("recorded_replies.json")
+RECORDINGS = Path(__file__).with_name("recordings")  # one file for each test module
 WRITE = "python -m tests.commands.recorded --write"
 REPLY_CHARACTERS_MAX = 200  # a longer reply is recorded as its digest
 
@@ -48,6 +48,8 @@ class Case:
     lines: str
     resp: int
     player: Callable[..., list[object]]
+    module: str
+    kind: str  # of the reference server
 
     @property
     def key(self) -> str:
@@ -61,35 +63,58 @@ class Case:
 
     def differences(self, server: Server | Ours) -> list[tuple[str, str, str]]:
         """Return (line, recorded reply, actual reply) for each reply that differs."""
-        assert self.key in recording(), f"this case is new or has changed: run `{WRITE}`"
+        recorded = recording(self.module)
+        assert self.key in recorded, f"this case is new or has changed: run `{WRITE}`"
         lines = [line.strip() for line in self.lines.strip().splitlines()]
-        rows = zip(lines, recording()[self.key], self.play(server), strict=True)
+        rows = zip(lines, recorded[self.key], self.play(server), strict=True)
         return [row for row in rows if row[1] != row[2]]
 
 
-COMMANDS = [Case(*case, resp, _play_commands) for case in command_cases() for resp in (2, 3)]
-SESSIONS = [Case(*script, resp, _play_session) for script in session_scripts() for resp in (2, 3)]
+CASES = [
+    Case(*case, resp, _play_session if each.are_sessions else _play_commands, module, each.kind)
+    for module, each in declared()
+    for case in each.cases.items()
+    for resp in (2, 3)
+]
+COMMANDS = [case for case in CASES if case.player is _play_commands]
+SESSIONS = [case for case in CASES if case.player is _play_session]
+
+
+def recording_path(module: str) -> Path:
+    """Return the file that holds the replies to a test module's cases."""
+    return RECORDINGS / f"{module.replace('test_', '').replace('.', '/')}.json"
 
 
 @functools.cache
-def recording() -> dict[str, list[str]]:
-    """Return the recorded replies of each case by its key."""
-    return json.loads(RECORDING.read_text())
+def recording(module: str) -> dict[str, list[str]]:
+    """Return the recorded replies to each case of a test module, by the case's key."""
+    path = recording_path(module)
+    return json.loads(path.read_text()) if path.exists() else {}
 
 
 def main() -> None:
-    """Record all cases again."""
+    """Record the cases again."""
     parser = argparse.ArgumentParser(prog="python -m tests.commands.recorded")
     parser.add_argument("--write", action="store_true", required=True)
-    parser.parse_args()
+    parser.add_argument("files", nargs="*", type=Path, help="the test files; by default, all")
+    files = [path.resolve().relative_to(RECORDINGS.parent) for path in parser.parse_args().files]
+    modules = {".".join(path.with_suffix("").parts) for path in files}
+    cases = [case for case in CASES if not modules or case.module in modules]
     unpack_reference()
-    rows = []
-    with tempfile.TemporaryDirectory() as scratch, closing(Reference(Path(scratch))) as server:
-        for case in COMMANDS + SESSIONS:
-            server.clear()
-            rows.append(f"{json.dumps(case.key)}: {json.dumps(case.play(server))}")
-    RECORDING.write_text("{\n" + ",\n".join(rows) + "\n}\n")
-    print(f"{len(rows)} cases recorded in {RECORDING.name}")
+    rows: dict[Path, list[str]] = {}
+    with ExitStack() as stack:
+        servers = {}
+        for kind in {case.kind for case in cases}:
+            scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            servers[kind] = stack.enter_context(closing(Reference(scratch, kind=kind)))
+        for case in cases:
+            servers[case.kind].clear()
+            row = f"{json.dumps(case.key)}: {json.dumps(case.play(servers[case.kind]))}"
+            rows.setdefault(recording_path(case.module), []).append(row)
+    for path, lines in rows.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    print(f"{len(cases)} cases recorded in {RECORDINGS}")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Targets of the differential tests: redis-server, a respkv server, and in-process handlers."""
 
 import contextlib
+import re
 import select
 import shlex
 import socket
@@ -21,9 +22,12 @@ from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
-from tests.harness.reference_programs import reference_server
+from tests.harness.reference_programs import peer_server, reference_server
 
 Argv = list[bytes]
+
+# The reference servers, by the names of their fixtures.
+REDIS_7, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
 
 
 class RawConnection:
@@ -114,23 +118,24 @@ class Server:
 
 
 class Reference(Server):
-    """A redis-server process."""
+    """A process of redis-server 7.0.15, or of the reference server that `kind` names."""
 
-    def __init__(self, directory: Path, *options: str, port: int = 0) -> None:
+    def __init__(self, directory: Path, *options: str, port: int = 0, kind: str = REDIS_7) -> None:
+        program = reference_server() if kind == REDIS_7 else peer_server(kind.replace("_", "-"))
         path = directory / "redis.sock"
         self.port = port
         self._process = subprocess.Popen(
-            [reference_server(), "--port", str(port), "--unixsocket", str(path)]
+            [program, "--port", str(port), "--unixsocket", str(path)]
             + ["--dir", str(directory), "--save", "", "--appendonly", "no"]
             + ["--enable-debug-command", "local", *options],
             stdout=subprocess.PIPE,
         )
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            if b"ready to accept connections" in line:
+            if re.search(rb"ready to accept connections at|Ready to accept connections unix", line):
                 break
         else:
-            raise RuntimeError("redis-server did not start")
+            raise RuntimeError(f"{program} did not start")
         super().__init__(path)
 
     def kill(self) -> None:
@@ -149,10 +154,10 @@ class Reference(Server):
 class ClusterReference(Reference):
     """A redis-server process in cluster mode; no slots are assigned to it."""
 
-    def __init__(self, directory: Path, *options: str) -> None:
+    def __init__(self, directory: Path, *options: str, kind: str = REDIS_7) -> None:
         self.bus_port = listening_port()
         cluster = ("--cluster-enabled", "yes", "--cluster-port", str(self.bus_port))
-        super().__init__(directory, *cluster, *options, port=listening_port())
+        super().__init__(directory, *cluster, *options, port=listening_port(), kind=kind)
 
 
 class Served(Server):

@@ -1,11 +1,20 @@
-"""respkv's replies match the recording, and the recording still matches redis-server."""
+"""respkv's replies match the recording, and the recording still matches the reference servers."""
 
 from operator import attrgetter
 
 import pytest
 
-from tests.commands.recorded import COMMANDS, SESSIONS, WRITE, Case, recording
-from tests.commands.reference import Ours, Reference, Served
+from tests.commands.recorded import (
+    CASES,
+    COMMANDS,
+    RECORDINGS,
+    SESSIONS,
+    WRITE,
+    Case,
+    recording,
+    recording_path,
+)
+from tests.commands.reference import Ours, Served
 
 KEY = attrgetter("key")
 NOW_MS = 1_798_000_000_000
@@ -23,10 +32,14 @@ def test_sessions_reply_as_recorded(case: Case, served: Served) -> None:
     assert case.differences(served) == []
 
 
-@pytest.mark.parametrize("case", COMMANDS + SESSIONS, ids=KEY)
-def test_redis_server_replies_as_recorded(case: Case, reference: Reference) -> None:
-    assert case.differences(reference) == []
+@pytest.mark.reference
+@pytest.mark.parametrize("case", CASES, ids=KEY)
+def test_the_reference_replies_as_recorded(case: Case, request: pytest.FixtureRequest) -> None:
+    assert case.differences(request.getfixturevalue(case.kind)) == []
 
 
-def test_the_recording_holds_the_cases_and_nothing_else() -> None:
-    assert list(recording()) == [case.key for case in COMMANDS + SESSIONS], f"run `{WRITE}`"
+def test_the_recordings_hold_the_cases_and_nothing_else() -> None:
+    modules = {case.module for case in CASES}
+    assert set(RECORDINGS.rglob("*.json")) == set(map(recording_path, modules))
+    recorded = {(module, key) for module in modules for key in recording(module)}
+    assert recorded == {(case.module, case.key) for case in CASES}, f"run `{WRITE}`"

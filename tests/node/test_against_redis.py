@@ -10,6 +10,9 @@ import hiredis
 import pytest
 import redis
 
+import respkv.node.commands  # noqa: F401  (declares all commands)
+from respkv.commands.introspection.describe import find
+from tests.commands.newer.versions import is_changed
 from tests.commands.prose import without_prose
 from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
@@ -94,16 +97,21 @@ def test_scripts(sockets: Sockets, script: str, resp: int) -> None:
 
 CHOSEN = "CLIENT CONFIG COMMAND SAVE BGSAVE LASTSAVE AUTH HELLO PING ECHO SELECT QUIT RESET MULTI \
 EXEC DISCARD WATCH UNWATCH INFO TIME DBSIZE".split()
-OURS_ONLY = re.compile("setinfo|no-touch")  # from later Redis versions, but sent by current clients
 
 
-@pytest.mark.parametrize("name", CHOSEN)
+def _is_changed(name: str) -> bool:
+    """Return whether tests/commands/newer compares this command, with a later server."""
+    command = find(name.encode())
+    return command is not None and is_changed(command)
+
+
+@pytest.mark.parametrize("name", [name for name in CHOSEN if not _is_changed(name)])
 def test_command_info_matches_redis(sockets: Sockets, name: str) -> None:
     replies = [_command_info(path, name) for path in sockets]
     assert replies[1] == replies[0]
 
 
-@pytest.mark.parametrize("name", [*CHOSEN, "SHUTDOWN"])
+@pytest.mark.parametrize("name", [name for name in (*CHOSEN, "SHUTDOWN") if not _is_changed(name)])
 def test_command_docs_has_the_same_structure_as_in_redis(sockets: Sockets, name: str) -> None:
     replies = [_command_docs(path, name) for path in sockets]
     assert replies[1] == replies[0]
@@ -118,7 +126,7 @@ def _command_docs(path: Path, name: str) -> dict[str, object]:
     subcommands = docs.pop(b"subcommands", {})
     described: dict[str, object] = {"": {field: _plain(value) for field, value in docs.items()}}
     for subcommand, entry in subcommands.items():
-        if not OURS_ONLY.search(subcommand.decode()):
+        if not _is_changed(subcommand.decode()):
             described[subcommand.decode()] = {
                 field: _plain(value) for field, value in entry.items()
             }
@@ -148,7 +156,7 @@ def _command_info(path: Path, name: str) -> dict[str, object]:
             "tips": sorted(info[7]),
         }
         for subcommand in info[9]:
-            if not OURS_ONLY.search(subcommand[0].decode()):
+            if not _is_changed(subcommand[0].decode()):
                 described[subcommand[0].decode()] = entry(subcommand)
         return described
 
@@ -170,5 +178,5 @@ def test_command_list_names_subcommands_as_well(sockets: Sockets, pattern: str) 
     containers = {name.partition("|")[0] for name in found if "|" in name}
     assert {"client", "config"} <= containers
     for name in expected | found:
-        if name.partition("|")[0] in containers and not OURS_ONLY.search(name):
+        if name.partition("|")[0] in containers and not _is_changed(name):
             assert name in found & expected, name

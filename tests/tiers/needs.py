@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 from tests.backup.store.seaweedfs import MISSING, find_weed
-from tests.harness.reference_programs import unpack_reference
+from tests.harness.reference_programs import CONDA_PEERS, peer_server, unpack_reference
 from tests.manual.generated import ROOT
 
 DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
@@ -30,8 +30,18 @@ def fetch_for(tier: str) -> None:
         _fetch_seaweedfs()
     if tier in ("reference", "ecosystem"):
         unpack_reference()
+    if tier == "reference":
+        _fetch_newer_references()
     if tier == "ecosystem":
         _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
+
+
+def _fetch_newer_references() -> None:
+    try:
+        for name in CONDA_PEERS:
+            peer_server(name)
+    except RuntimeError as error:
+        raise SystemExit(str(error)) from None
 
 
 def _fetch_seaweedfs() -> None:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -13,12 +13,14 @@ from respkv.commands.introspection.help import help_lines
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
 from respkv.wire.reply import encode
-from tests.commands.prose import prose_of, without_prose
-from tests.commands.reference import ClusterReference, Reference, split
+from tests.commands.newer.versions import is_changed
+from tests.commands.prose import prose_of, syntax_lines, without_prose
+from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, ClusterReference, Reference, split
 from tests.manual.command_table import BEGIN, END, PAGE, table
 from tests.manual.generated import between
 
-NAMES = [command.display_name.encode() for command in describe.commands()]
+# tests/commands/newer compares the commands that have changed since Redis 7.0.
+NAMES = [one.display_name.encode() for one in describe.commands() if not is_changed(one)]
 CONTAINERS = {
     command.display_name.encode() for command in describe.commands() if command.subcommands
 }
@@ -28,12 +30,15 @@ BORROWED_WORDS = 8  # this many consecutive words in common are no coincidence
 
 
 @pytest.fixture(scope="module")
-def cluster_reference(
+def cluster_references(
     tmp_path_factory: pytest.TempPathFactory, redis_programs: None
-) -> Iterator[Reference]:
-    """A redis-server in cluster mode, where every container command answers HELP."""
-    with closing(ClusterReference(tmp_path_factory.mktemp("redis"))) as server:
-        yield server
+) -> Iterator[list[Reference]]:
+    """Each reference server in cluster mode, where every container command answers HELP."""
+    with ExitStack() as stack:
+        yield [
+            stack.enter_context(closing(ClusterReference(tmp_path_factory.mktemp(kind), kind=kind)))
+            for kind in (REDIS_7, VALKEY, REDIS_8)
+        ]
 
 
 def test_every_command_has_a_text_and_every_text_a_command() -> None:
@@ -69,15 +74,25 @@ def test_subcommands(subcommand: bytes, reference: Reference) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(HELP.keys() - {"DEBUG"}))  # DEBUG has fewer subcommands
-def test_help_has_the_syntax_lines_of_redis(name: str, cluster_reference: Reference) -> None:
-    expected = cluster_reference.call([name.encode(), b"HELP"])
-    assert without_prose(encode(help_lines(name), 2)) == without_prose(expected)
+def test_help_has_the_syntax_lines_of_the_references(
+    name: str, cluster_references: list[Reference]
+) -> None:
+    theirs = [syntax_lines(server.call([name.encode(), b"HELP"])) for server in cluster_references]
+    ours = syntax_lines(encode(help_lines(name), 2))
+    assert ours - set().union(*theirs) == set()
+    assert {line.split()[0] for line in theirs[0]} <= {line.split()[0] for line in ours}
+    assert set.intersection(*theirs) <= ours
 
 
-def test_no_prose_is_borrowed_from_redis(cluster_reference: Reference) -> None:
+def test_no_prose_is_borrowed_from_redis(cluster_references: list[Reference]) -> None:
     calls = [[b"COMMAND", b"DOCS"], [b"COMMAND"], *[[name.encode(), b"HELP"] for name in HELP]]
     replies = [describe.docs_reply([]), describe.info_reply(None), *map(help_lines, HELP)]
-    theirs = [text for argv in calls for text in prose_of(cluster_reference.call(argv))]
+    theirs = [
+        text
+        for server in cluster_references
+        for argv in calls
+        for text in prose_of(server.call(argv))
+    ]
     ours = [text for reply in replies for text in prose_of(encode(reply, 2))]
     assert min(len(ours), len(theirs)) > 900  # most commands have a summary and a complexity
     known = {phrase for text in theirs for phrase in _phrases(text)}
@@ -103,9 +118,10 @@ def test_masking_hides_the_prose_and_nothing_else() -> None:
         assert b"\r\n%b\r\n$5\r\nPROSE" % version.encode() in without_prose(docs)
     assert without_prose(docs).partition(b"arguments")[2] == docs.partition(b"arguments")[2]
     heading = help_lines("SLOWLOG")[0]
-    masked = [heading, "GET [<count>]", "    PROSE", "LEN", "    PROSE", "RESET", "    PROSE"]
-    expected = encode([*masked, "HELP", "    PROSE"], 2)
-    assert without_prose(encode(help_lines("SLOWLOG"), 2)) == expected
+    reply = encode(help_lines("SLOWLOG"), 2)
+    assert without_prose(reply) == encode([heading, "PROSE"], 2)
+    lines = {heading, "GET [<count>]", "LEN", "RESET", "HELP"}
+    assert syntax_lines(reply) == {f"+{line}".encode() for line in lines}
 
 
 def test_a_container_lists_its_subcommands(reference: Reference) -> None:

@@ -1,0 +1,35 @@
+"""Generated calls of each new or changed data command, compared with the server that has it.
+
+A call goes to Valkey, unless Valkey lacks the command or one of the call's keywords.
+"""
+
+import pytest
+
+from respkv.clock import SeededRng
+from respkv.commands.introspection.describe import docs_of
+from respkv.commands.table import Command
+from tests.commands.comparison import EXAMPLES
+from tests.commands.generated_calls import CHANGED_COMMANDS, CallGenerator
+from tests.commands.newer.versions import decoded, docs_at, tokens_in
+from tests.commands.reference import Argv, Reference
+from tests.commands.test_every_command import check, is_deterministic
+from tests.harness.long_threshold import lowered_threshold
+
+
+@pytest.mark.parametrize("command", CHANGED_COMMANDS, ids=lambda command: command.name.decode())
+def test_calls_of_a_command(command: Command, valkey: Reference, redis_8: Reference) -> None:
+    ours = tokens_in(decoded(docs_of(command)))
+    docs = {server: docs_at(server, command) for server in (valkey, redis_8)}
+    lacking = {server: ours - tokens_in(entry) for server, entry in docs.items() if entry}
+
+    def server_for(argv: Argv) -> Reference | None:
+        return next((server for server in lacking if lacking[server].isdisjoint(argv)), None)
+
+    assert lacking, "neither server has this command"
+    for seed in range(EXAMPLES // 4):
+        generator = CallGenerator(SeededRng(seed), newer=True)
+        calls = list(filter(is_deterministic, [generator.generate(command) for _ in range(16)]))
+        for server in lacking:
+            if chosen := [argv for argv in calls if server_for(argv) is server]:
+                with lowered_threshold(seed % 4 > 1):
+                    check(server, generator.setup(), chosen, resp=2 + seed % 2)
