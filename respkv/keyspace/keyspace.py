@@ -562,6 +562,11 @@ class Keyspace:
         for database in replaced.databases:
             self._lazy_free.add_database(database)
 
+    @property
+    def lazy_free(self) -> LazyFreeQueue:
+        """The dropped values that are not freed yet."""
+        return self._lazy_free
+
     def free_some(self, items: int) -> bool:
         """Free about `items` keys or elements of dropped containers; return whether any remain."""
         return self._lazy_free.free_some(items)

@@ -20,12 +20,17 @@ class LazyFreeQueue:
     """Dropped values and databases; each `free_some` call releases a bounded amount."""
 
     def __init__(self) -> None:
+        self.freed = 0  # values
         self._indexes: list[KeyIndex | Deadlines] = []
         self._values: list[dict[bytes, Value]] = []
         self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
         self._strings: list[HugeString] = []
         self._blocks: list[dict[int, Block]] = []
+
+    def pending(self) -> int:
+        """Return the number of values that wait to be freed."""
+        return sum(map(len, (self._containers, self._strings, self._blocks, *self._values)))
 
     def add_value(self, value: Value) -> None:
         """Queue a value that no key refers to any more; small values are not retained."""
@@ -46,6 +51,12 @@ class LazyFreeQueue:
 
     def free_some(self, items: int) -> bool:
         """Drop about `items` references; return whether any are left."""
+        before = self.pending()
+        has_more = self._free(items)
+        self.freed += max(0, before - self.pending())
+        return has_more
+
+    def _free(self, items: int) -> bool:
         while items > 0:
             if self._containers:
                 freed = self._containers[-1].free_some(items)

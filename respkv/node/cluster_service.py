@@ -130,6 +130,10 @@ class ClusterService(Protocol):
         """The number of messages received from peers since startup."""
 
     @property
+    def peer_bytes(self) -> tuple[int, int]:
+        """The bytes received from peers, and sent to them, since startup."""
+
+    @property
     def publications(self) -> PublishCounters:
         """The counters of PUBLISH messages exchanged with peers since startup."""
 

@@ -48,6 +48,7 @@ from respkv.node.shared_settings import SharedSettings
 from respkv.node.stats.errorstats import error_name
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness
+from respkv.node.stats.samples import Samples
 from respkv.node.stats.slowlog import SlowCommandRecorder
 from respkv.replica.admission import busy_error_line
 from respkv.replica.client import Client
@@ -124,6 +125,12 @@ class Node:
         self.connections_received = 0
         self.input_bytes = 0  # from clients
         self.output_bytes = 0
+        self.socket_reads = 0
+        self.socket_writes = 0
+        self.input_limit_closes = 0  # clients closed by client-query-buffer-limit
+        self.output_limit_closes = 0
+        self.loaded_keys = 0  # at startup
+        self.samples = Samples()
         self.connections_rejected = 0
         self.unknown_outcomes = 0
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
@@ -197,6 +204,14 @@ class Node:
     def replicas(self) -> list[Replica]:
         """Return the local data replicas."""
         return self.mode.replicas()
+
+    def reported_replicas(self) -> list[Replica]:
+        """Return the replicas whose keys INFO counts: in cluster mode, only the leaders."""
+        return [each for each in self.replicas() if each.leads or not self.in_cluster_mode]
+
+    def key_count(self) -> int:
+        """Return the number of keys in all local replicas."""
+        return sum([len(db.keys) for each in self.replicas() for db in each.keyspace.databases])
 
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""
@@ -503,6 +518,10 @@ class Node:
         self.errors.clear()
         self.error_replies = 0
         self.scripts.evicted = 0
+        self.samples = Samples()
+        self.users.log.denials.clear()
+        self.socket_reads = self.socket_writes = 0
+        self.input_limit_closes = self.output_limit_closes = 0
         for replica in self.replicas():
             keyspace = replica.keyspace
             keyspace.hits = keyspace.misses = keyspace.expired = keyspace.evicted = 0

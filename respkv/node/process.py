@@ -39,6 +39,7 @@ from respkv.node.host.logging_setup import apply_log_level
 from respkv.node.host.open_files import fit_clients
 from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import watch
+from respkv.node.info.stats import take_sample
 from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
@@ -488,6 +489,7 @@ class Process:
 
     def _ready(self) -> None:
         self.node.loading = False
+        self.node.loaded_keys = self.node.key_count()
         self.node.users.tick()
         self._supervisor.ready()
         self._script_mark.remove()
@@ -545,6 +547,7 @@ class Process:
                 self.node.snapshot_managers()[0].tick()
             self.node.users.tick()
             self._sentinel.tick()
+            take_sample(self.node)
             for replica in self.node.replicas():
                 while replica.keyspace.free_some(FREE_ITEMS_PER_TURN):
                     await asyncio.sleep(0)

@@ -13,6 +13,7 @@ from functools import cache
 from itertools import islice
 from typing import Any, Final
 
+from respkv import REDIS_VERSION
 from respkv.errors import CommandError, ScriptTooSlow
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
@@ -37,7 +38,6 @@ PORTION: Final = 1_000  # values passed to Lua at once; its stack is limited to 
 LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
 # Checkpoints allowed in a read that cannot be preempted: about 2 ms
 READ_CHECKPOINTS_MAX: Final = 40
-VERSION: Final = b"7.0.15"
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
 ARGUMENT_TYPES: Final = b"ERR Lua redis lib command arguments must be strings or integers"
@@ -116,8 +116,8 @@ class LuaState:
             b"memory_max": MEMORY_MAX,
             b"idle_max": IDLE_MAX,
             b"killed": KILLED,
-            b"version": VERSION,
-            b"version_number": 0x070000 + 15,
+            b"version": REDIS_VERSION.encode(),
+            b"version_number": int.from_bytes(bytes([int(n) for n in REDIS_VERSION.split(".")])),
         }
 
     def compile(self, source: bytes) -> Any:

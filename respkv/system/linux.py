@@ -55,6 +55,10 @@ class Linux(Posix):
         with suppress(OSError), open("/proc/self/oom_score_adj", "wb") as file:
             file.write(b"1000")
 
+    def thread_cpu_seconds(self) -> tuple[float, float] | None:
+        usage = resource.getrusage(resource.RUSAGE_THREAD)
+        return usage.ru_utime, usage.ru_stime
+
     def cpu_seconds_of(self, process_id: int) -> float | None:
         try:
             with open(f"/proc/{process_id}/stat", "rb") as file:

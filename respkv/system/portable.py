@@ -126,6 +126,10 @@ class System(ABC):
         """Return user and system time of this process, followed by those of exited children."""
         return os.times()[:4]
 
+    def thread_cpu_seconds(self) -> tuple[float, float] | None:
+        """Return the user and system time of the calling thread; None: unknown."""
+        return None
+
     def cpu_seconds_of(self, process_id: int) -> float | None:
         """Return the user and system time of another process; None: unknown."""
         return None

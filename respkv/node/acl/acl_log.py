@@ -1,6 +1,6 @@
 """ACL LOG: recent denials of commands, keys and channels, and failed logins."""
 
-from collections import deque
+from collections import Counter, deque
 from itertools import islice
 from typing import Final
 
@@ -20,6 +20,8 @@ class AclLogEntry:
         self.time_ms = time_ms
         self.client = client
         self.count = 1
+        self.created_ms = time_ms
+        self.number = 0  # assigned by the log
 
 
 class AclLog:
@@ -27,14 +29,21 @@ class AclLog:
 
     def __init__(self) -> None:
         self._entries: deque[AclLogEntry] = deque()
+        self._next_number = 0
+        self.denials: Counter[int] = Counter()  # by kind, including those of dropped entries
 
     def add(self, denial: AclLogEntry, max_length: int) -> None:
         """Add an entry or merge it with an equal one; drop the oldest beyond `max_length`."""
+        self.denials[denial.kind] += 1
         for entry in islice(self._entries, MERGE_CANDIDATES):
             if entry.key == denial.key and denial.time_ms - entry.time_ms <= MERGE_WINDOW_MS:
                 denial.count += entry.count
+                denial.number, denial.created_ms = entry.number, entry.created_ms
                 self._entries.remove(entry)
                 break
+        else:
+            denial.number = self._next_number
+            self._next_number += 1
         self._entries.appendleft(denial)
         while len(self._entries) > max_length:
             self._entries.pop()

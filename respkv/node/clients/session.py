@@ -116,6 +116,14 @@ class Session(Client):
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
         raise NotImplementedError
 
+    def watched_keys(self) -> set[tuple[int, bytes]]:
+        """Return the database and name of each key that the client watches."""
+        raise NotImplementedError
+
+    def input_bytes(self) -> int:
+        """Return the size of the input that is not parsed yet."""
+        raise NotImplementedError
+
     # --- suspending requests -----------------------------------------------------------------
 
     def wait(self) -> None:

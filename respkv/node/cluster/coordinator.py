@@ -619,6 +619,13 @@ class ClusterCoordinator:
         return self.network.counters.messages_received if self._has_network else 0
 
     @property
+    def peer_bytes(self) -> tuple[int, int]:
+        """The bytes received from peers, and sent to them, since startup."""
+        if not self._has_network:
+            return 0, 0
+        return self.network.counters.bytes_received, self.network.counters.bytes_sent
+
+    @property
     def publications(self) -> PublishCounters:
         """The numbers of pub/sub messages sent to peers, received and dropped since startup."""
         if not self._has_network:

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv import REDIS_VERSION
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import (
@@ -28,7 +29,6 @@ from respkv.errors import (
 from respkv.node.clients.client_info import checked_name
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.info import REDIS_VERSION
 from respkv.replica.batch import database_number
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv import __version__
+from respkv import REDIS_VERSION, __version__
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -22,7 +22,7 @@ from respkv.commands.table import (
 from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
-from respkv.node.info import REDIS_VERSION, master_of
+from respkv.node.info import master_of
 from respkv.node.runtime.snapshot_scheduler import REWRITE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv

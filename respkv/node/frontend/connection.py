@@ -103,6 +103,7 @@ class Connection(Dispatcher):
         if self.closing:
             return
         self.node.input_bytes += len(data)
+        self.node.socket_reads += 1
         if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
                 self._read(data)
@@ -116,8 +117,10 @@ class Connection(Dispatcher):
 
     def _check_input(self) -> None:
         """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
-        size = self._parser.buffered_bytes + self._backlog.size
+        size = self.input_bytes()
+        self.node.samples.input_buffer.note(size)
         if size > self.node.config["client-query-buffer-limit"]:
+            self.node.input_limit_closes += 1
             self.abort()
 
     def _read(self, data: bytes) -> None:
@@ -414,6 +417,7 @@ class Connection(Dispatcher):
         if self._writer is None or not self._writer.send(data):
             return
         self.node.output_bytes += len(data)
+        self.node.socket_writes += 1
         if self._reads_slowly or self.node.limits_output or self.subscriptions is not None:
             self.check_output()
 
@@ -465,13 +469,17 @@ class Connection(Dispatcher):
         """Close the client if its output buffer exceeds client-output-buffer-limit."""
         limit = self.output_limit
         size = self.output_bytes()
+        if size:
+            self.node.samples.output_buffer.note(size)
         if limit.hard and size > limit.hard:
+            self.node.output_limit_closes += 1
             self.abort()
         elif not limit.soft or size <= limit.soft:
             self._over_soft_since = 0.0
         elif not self._over_soft_since:
             self._over_soft_since = time.monotonic()
         elif time.monotonic() - self._over_soft_since > limit.seconds:
+            self.node.output_limit_closes += 1
             self.abort()
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
@@ -527,6 +535,14 @@ class Connection(Dispatcher):
         """Return the socket's file descriptor, or -1 if it is closed."""
         connected = self._transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
+
+    def watched_keys(self) -> set[tuple[int, bytes]]:
+        """Return the database and name of each key that the client watches."""
+        return {(watched[0], watched[1]) for watched in self.multi.watches}
+
+    def input_bytes(self) -> int:
+        """Return the size of the input that is not parsed yet."""
+        return self._parser.buffered_bytes + self._backlog.size
 
     def output_bytes(self) -> int:
         """Return the size of the unsent output. A streamed reply's share is an estimate."""

@@ -19,6 +19,12 @@ _EXTEND_BY_SECONDS: Final = 30  # the startup timeout that is requested repeated
 _EXTEND_INTERVAL_SECONDS: Final = 10
 
 
+def notify_address(config: Config) -> str:
+    """Return the service manager's notification socket, or "" if the node is not supervised."""
+    is_supervised = config["supervised"] in ("systemd", "auto")
+    return os.environ.get("NOTIFY_SOCKET", "") if is_supervised else ""
+
+
 class ServiceManager:
     """Implements `supervised` and `pidfile`.
 
@@ -29,9 +35,7 @@ class ServiceManager:
         self._pid_path = ""  # set once the pidfile is written
         self._wanted_path = config["pidfile"]
         self._is_ready = False
-        self._address = ""
-        if config["supervised"] in ("systemd", "auto"):
-            self._address = os.environ.get("NOTIFY_SOCKET", "")
+        self._address = notify_address(config)
         if not self._address and config["supervised"] not in ("no", "auto"):
             logger.warning(
                 "supervised %s: no systemd notification socket was found", config["supervised"]

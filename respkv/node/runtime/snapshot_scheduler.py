@@ -85,6 +85,9 @@ class SnapshotScheduler:
         self.last_time = time.time()
         self.last_ok = True
         self.last_seconds = -1
+        self.consecutive_failures = 0
+        self.processes_started = 0
+        self.process_start_us = 0  # how long the server paused to start the last process
         self.consistency_check: ConsistencyChecker | None = (
             None  # checks digests against those of peers
         )
@@ -151,6 +154,7 @@ class SnapshotScheduler:
             else:
                 ok = await self._build(managers, is_awaited)
             self.last_ok = ok
+            self.consecutive_failures = 0 if ok else self.consecutive_failures + 1
             self.last_seconds = int(time.time() - began)
             if ok:
                 self.done += 1
@@ -289,7 +293,10 @@ class SnapshotScheduler:
         wal = self._runtime.wal
         niceness = niceness_of(wal.bytes_used(), is_awaited, wal.is_low_on_space())
         while True:
+            began = time.monotonic()
             process = self._start_process(jobs, niceness)
+            self.process_start_us = int((time.monotonic() - began) * 1e6)
+            self.processes_started += 1
             ended = asyncio.ensure_future(asyncio.to_thread(process.communicate))
             try:
                 is_starved = niceness > 0 and await self._starves(process.pid, ended)

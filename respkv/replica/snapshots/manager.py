@@ -106,6 +106,7 @@ class SnapshotManager:
         self._runtime = runtime
         self._fs = fs
         self._directory = directory
+        self.transfers = 0  # snapshots that this replica has begun to send
         self._senders: dict[int, SnapshotSender] = {}
         self._receiver: SnapshotReceiver | None = None
         self._is_installing = False
@@ -315,6 +316,7 @@ class SnapshotManager:
         configuration = raft.configuration_at(source.index).encode()
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
+        self.transfers += 1
         self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
 
     def _stop_sending(self, peer: int, ok: bool) -> None:

@@ -132,7 +132,7 @@ local while_loading = {register_function = register}
 local for_functions = {}
 for name, value in next, redis do
   for_functions[name] = value
-  if name == "log" or find(name, "^LOG_") or find(name, "^REDIS_") then
+  if name == "log" or name == "SERVER_NAME" or find(name, "^LOG_") or find(name, "^REDIS_") then
     while_loading[name] = value
   end
 end
@@ -143,8 +143,10 @@ for name, value in next, globals do
   seen[name] = value
 end
 seen.redis = guard.protect(for_functions)
+seen.server = seen.redis
 setmetatable(seen, unknown)
-local seen_while_loading = setmetatable({redis = guard.protect(setmetatable(while_loading, unknown))}, unknown)
+while_loading = guard.protect(setmetatable(while_loading, unknown))
+local seen_while_loading = setmetatable({redis = while_loading, server = while_loading}, unknown)
 
 local meta = {__index = seen, __newindex = guard.refuse_change, __metatable = false}
 environment = setmetatable({}, meta)

@@ -15,7 +15,7 @@ local NOT_ONE_TEXT = "ERR wrong number or type of arguments"
 local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
-  REDIS_VERSION = host.version, REDIS_VERSION_NUM = host.version_number,
+  REDIS_VERSION = host.version, REDIS_VERSION_NUM = host.version_number, SERVER_NAME = "respkv",
 }
 
 local function failure(text)

@@ -42,6 +42,7 @@ for name, library in next, {
 } do
   globals[name] = guard.protect(library)
 end
+globals.server = globals.redis -- its name in Valkey
 getmetatable("").__index = globals.string
 
 local function refuse_unknown(_, name)

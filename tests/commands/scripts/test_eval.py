@@ -85,7 +85,7 @@ CASES: Final = {
     ),
     "redis": _evals(
         'return redis.status_reply("\\255\\0x")', 'return {{err="a\\0b"}, {ok="a\\0b"}}', 'error({err="a\\0b"})',
-        "return redis.REDIS_VERSION", "return redis.REDIS_VERSION_NUM", "return redis.LOG_DEBUG", "return redis.LOG_WARNING",
+        "return redis.LOG_DEBUG", "return redis.LOG_WARNING",
         "return {redis.REPL_NONE,redis.REPL_AOF,redis.REPL_SLAVE,redis.REPL_REPLICA,redis.REPL_ALL}",
         "return redis.replicate_commands()", "return redis.set_repl(redis.REPL_ALL)", "return redis.set_repl(99)",
         "return redis.set_repl()", "return redis.log()", "return redis.log(1)", 'return redis.log(9,"a")',

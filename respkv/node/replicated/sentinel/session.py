@@ -4,7 +4,7 @@ import os
 import time
 from typing import Any, Final
 
-from respkv import __version__
+from respkv import REDIS_VERSION, __version__
 from respkv.acl.user import DEFAULT
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.arguments import parse_int64
@@ -21,7 +21,6 @@ from respkv.errors import (
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.node.clients.client_info import checked_name
 from respkv.node.frontend.dispatch import FROM_BROWSERS
-from respkv.node.info import REDIS_VERSION
 from respkv.node.node import PROTECTED_MODE_ERROR, Node
 from respkv.node.replicated.sentinel.group import MonitoredGroup
 from respkv.node.replicated.sentinel.login import Login
@@ -264,6 +263,7 @@ class SentinelSession:
         sections: dict[str, dict[str, object]] = {
             "Server": {
                 "redis_version": REDIS_VERSION,
+                "server_name": "respkv",
                 "respkv_version": __version__,
                 "redis_mode": "sentinel",
                 "process_id": os.getpid(),

@@ -5,40 +5,49 @@ import sys
 import time
 from typing import Final
 
-from respkv import __version__
+from respkv import REDIS_VERSION, __version__
 from respkv.cluster.view import NodeInfo
 from respkv.config.parsers import shown_address
 from respkv.keyspace.command_stats import MICROSECOND, CommandTimes, bucket_upper_bound
 from respkv.node.cluster_service import PublishCounters
+from respkv.node.host.systemd import notify_address
+from respkv.node.info.clients import clients_fields
+from respkv.node.info.keyspace import keyspace_fields
+from respkv.node.info.memory import memory_fields
+from respkv.node.info.stats import stats_fields
 from respkv.node.node import Node
-from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD
 from respkv.node.stats.activity import activity_fields
-from respkv.replica.apply import transaction
-from respkv.scripts.engine import memory_bytes
 from respkv.system import system
 
-REDIS_VERSION: Final = "7.0.15"  # the Redis release whose commands and replies respkv implements
-
 Fields = dict[str, object]
+
+# The snapshot process shares no memory with the server.
+_COPY_ON_WRITE: Final = """
+    current_cow_peak current_cow_size current_cow_size_age rdb_last_cow_size aof_last_cow_size
+    module_fork_in_progress module_fork_last_cow_size
+""".split()
 
 
 def _server(node: Node) -> Fields:
     import platform  # it takes 4 ms to load
 
+    mode = "cluster" if node.in_cluster_mode else "standalone"
     uptime = int(time.time() - node.started)
     return {
         "redis_version": REDIS_VERSION,
+        "server_name": "respkv",
         "respkv_version": __version__,
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
         "redis_build_id": "0",
-        "redis_mode": "cluster" if node.in_cluster_mode else "standalone",
+        "redis_mode": mode,
+        "server_mode": mode,
         "os": f"{platform.system()} {platform.release()} {platform.machine()}",
         "arch_bits": 64,
         "multiplexing_api": "uvloop" if sys.modules.get("uvloop") else "asyncio",
         "monotonic_clock": "POSIX clock_gettime",
         "process_id": os.getpid(),
-        "process_supervised": "no",
+        "process_supervised": "systemd" if notify_address(node.config) else "no",
         "run_id": node.run_id,
         "tcp_port": node.config["port"] or node.config["tls-port"],
         **_listeners(node),
@@ -50,6 +59,8 @@ def _server(node: Node) -> Fields:
         "lru_clock": int(time.time()) & 0xFFFFFF,
         "executable": sys.executable,
         "config_file": node.config.path or "",
+        "io_threads_active": 0,
+        "availability_zone": node.config["cluster-zone"],
         "python_version": sys.version.split()[0],
     }
 
@@ -66,78 +77,6 @@ def _listeners(node: Node) -> Fields:
     if config["tls-port"]:
         shown.append(f"name=tls{bind},port={config['tls-port']}")
     return {f"listener{number}": text for number, text in enumerate(shown)}
-
-
-def _clients(node: Node) -> Fields:
-    cluster = node.cluster
-    return {
-        "connected_clients": len(node.clients),
-        "cluster_connections": len(cluster.links()) if cluster is not None else 0,
-        "maxclients": node.config["maxclients"],
-        "blocked_clients": len(node.replication_waits)
-        + len(node.pause)
-        + sum(client.blocked is not None for client in node.clients.values()),
-        "tracking_clients": node.tracking.tracking_clients,
-        "clients_in_timeout_table": 0,
-    }
-
-
-def _memory(node: Node) -> Fields:
-    """Return the memory section. `maxmemory` limits the estimate `used_memory`, not the RSS."""
-    resident, total = system.resident_bytes(), system.memory_bytes()
-    memory = node.memory
-    used = memory.used_bytes()
-    peak = memory.peak_bytes
-    return {
-        "used_memory": used,
-        "used_memory_human": _human(used),
-        "used_memory_rss": resident,
-        "used_memory_rss_human": _human(resident),
-        "used_memory_peak": peak,
-        "used_memory_peak_human": _human(peak),
-        "used_memory_peak_perc": f"{100 * used / max(1, peak):.2f}%",
-        "total_system_memory": total,
-        "total_system_memory_human": _human(total),
-        **_scripts(node),
-        "maxmemory": memory.limit_bytes,
-        "maxmemory_human": _human(memory.limit_bytes),
-        "maxmemory_policy": memory.policy,
-        "mem_fragmentation_ratio": f"{resident / max(1, used):.2f}",
-        "mem_log_cache": sum([replica.raft.log.cached_bytes for replica in node.replicas()]),
-        "mem_allocator": "cpython",
-        "lazyfree_pending_objects": 0,
-    }
-
-
-def _scripts(node: Node) -> Fields:
-    """Return the memory fields of scripts and functions, which share their Lua states."""
-    interpreter = memory_bytes()
-    source_bytes = node.scripts.bytes
-    libraries = node.libraries()
-    return {
-        "used_memory_lua": interpreter,
-        "used_memory_vm_eval": interpreter,
-        "used_memory_lua_human": _human(interpreter),
-        "used_memory_scripts_eval": source_bytes,
-        "number_of_cached_scripts": len(node.scripts),
-        "number_of_functions": len(libraries.functions),
-        "number_of_libraries": len(libraries.by_name),
-        "used_memory_vm_functions": 0,
-        "used_memory_vm_total": interpreter,
-        "used_memory_vm_total_human": _human(interpreter),
-        "used_memory_functions": libraries.bytes,
-        "used_memory_scripts": source_bytes + libraries.bytes,
-        "used_memory_scripts_human": _human(source_bytes + libraries.bytes),
-    }
-
-
-def _human(size: int) -> str:
-    if size < 1024:
-        return f"{size}B"
-    for shift, unit in ((10, "K"), (20, "M"), (30, "G")):
-        if size < 1 << (shift + 10):
-            return f"{size / (1 << shift):.2f}{unit}"
-    return f"{size / (1 << 40):.2f}T"
 
 
 def _persistence(node: Node) -> Fields:
@@ -165,6 +104,8 @@ def _persistence(node: Node) -> Fields:
         "rdb_last_bgsave_time_sec": snapshots.last_seconds,
         "rdb_current_bgsave_time_sec": running_seconds,
         "rdb_saves": snapshots.done,
+        "rdb_last_load_keys_expired": 0,  # expiry is logged, and never a part of loading
+        "rdb_last_load_keys_loaded": node.loaded_keys,
         "aof_enabled": 1,
         # Every snapshot compacts the log, and so is a rewrite as well as a save.
         "aof_rewrite_in_progress": int(snapshots.running),
@@ -173,8 +114,10 @@ def _persistence(node: Node) -> Fields:
         "aof_current_rewrite_time_sec": running_seconds,
         "aof_last_bgrewrite_status": "ok" if snapshots.last_ok else "err",
         "aof_rewrites": snapshots.done,
+        "aof_rewrites_consecutive_failures": snapshots.consecutive_failures,
         "aof_last_write_status": "err" if node.write_refusal else "ok",
         "aof_current_size": max(0, node.runtime.wal.bytes_held()),
+        **dict.fromkeys(_COPY_ON_WRITE, 0),
         "respkv_snapshot_log_bytes": snapshots.due_at_bytes(),
         **node.backups.info_fields(),
         **loading,
@@ -183,34 +126,6 @@ def _persistence(node: Node) -> Fields:
 
 def _applied(node: Node) -> int:
     return sum([replica.applied_index for replica in node.replicas()])
-
-
-def _stats(node: Node) -> Fields:
-    keyspaces = [replica.keyspace for replica in node.replicas()]
-    tracking = node.tracking
-    return {
-        "total_connections_received": node.connections_received,
-        "total_commands_processed": sum(node.command_stats.calls().values()),
-        "total_net_input_bytes": node.input_bytes,
-        "total_net_output_bytes": node.output_bytes,
-        "rejected_connections": node.connections_rejected,
-        "expired_keys": sum([keyspace.expired for keyspace in keyspaces]),
-        "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
-        "evicted_clients": 0,
-        "evicted_scripts": node.scripts.evicted,
-        "keyspace_hits": sum([keyspace.hits for keyspace in keyspaces]),
-        "keyspace_misses": sum([keyspace.misses for keyspace in keyspaces]),
-        "pubsub_channels": len(node.pubsub.subscribers[CHANNEL]),
-        "pubsub_patterns": len(node.pubsub.subscribers[PATTERN]),
-        "pubsubshard_channels": len(node.pubsub.subscribers[SHARD]),
-        "tracking_total_keys": len(tracking.readers),
-        "tracking_total_items": tracking.items,
-        "tracking_total_prefixes": len(tracking.prefixes),
-        "total_error_replies": node.error_replies,
-        "respkv_unknown_outcomes": node.unknown_outcomes,
-        "respkv_internal_errors": transaction.internal_errors,
-        "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),
-    }
 
 
 def _hides_role(node: Node) -> bool:
@@ -300,12 +215,16 @@ def _replication(node: Node) -> Fields:
 
 def _cpu(node: Node) -> Fields:
     user, kernel, children_user, children_kernel = system.cpu_seconds()
-    return {
+    fields: Fields = {
         "used_cpu_sys": f"{kernel:.6f}",
         "used_cpu_user": f"{user:.6f}",
         "used_cpu_sys_children": f"{children_kernel:.6f}",
         "used_cpu_user_children": f"{children_user:.6f}",
     }
+    if (thread := system.thread_cpu_seconds()) is not None:
+        fields["used_cpu_sys_main_thread"] = f"{thread[1]:.6f}"
+        fields["used_cpu_user_main_thread"] = f"{thread[0]:.6f}"
+    return fields
 
 
 def _commandstats(node: Node) -> Fields:
@@ -439,28 +358,12 @@ def _activity(node: Node) -> Fields:
     return activity_fields(node.command_stats, node.clients.values())
 
 
-def _keyspace(node: Node) -> Fields:
-    """Return the key counts of DBSIZE. Cluster mode counts only the partitions led here."""
-    keys: dict[int, int] = {}
-    expires: dict[int, int] = {}
-    for replica in node.replicas():
-        if replica.leads or not node.in_cluster_mode:
-            for number, db in enumerate(replica.keyspace.databases):
-                keys[number] = keys.get(number, 0) + len(db.keys)
-                expires[number] = expires.get(number, 0) + db.deadlines.count
-    return {
-        f"db{number}": f"keys={count},expires={expires[number]},avg_ttl=0"
-        for number, count in keys.items()
-        if count
-    }
-
-
 _SECTIONS: Final = {
     "server": _server,
-    "clients": _clients,
-    "memory": _memory,
+    "clients": clients_fields,
+    "memory": memory_fields,
     "persistence": _persistence,
-    "stats": _stats,
+    "stats": stats_fields,
     "replication": _replication,
     "cpu": _cpu,
     "modules": _modules,
@@ -472,7 +375,7 @@ _SECTIONS: Final = {
     "respkv": _respkv,
     "partitions": _partitions,
     "activity": _activity,
-    "keyspace": _keyspace,
+    "keyspace": keyspace_fields,
 }
 _OMITTED_IF_EMPTY: Final = frozenset(("tls",))  # sections that are omitted while empty
 _TITLES: Final = {"cpu": "CPU", "tls": "TLS"}
