@@ -26,10 +26,11 @@ EACH_COMMAND = {  # compiled with optimization
 OTHERS = {
     "": ("entry",),
     "acl/": ("prepared",),
-    "commands/": ("arguments", "hashes", "key_specs", "routing", "sets", "table"),
+    "commands/": ("arguments", "key_specs", "routing", "sets", "table"),
     "commands/common/": ("blocking", "scores"),
     "commands/generic/": ("expire", "keys"),
     "commands/geo/": ("area", "geohash"),
+    "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
     "commands/streams/": ("append", "ids"),
     "commands/zsets/": ("basic", "pops", "ranges"),
@@ -42,7 +43,7 @@ OTHERS = {
     "keyspace/packed/": ("forms",),
     "keyspace/rdb/": ("primitives",),
     "keyspace/types/": (
-        *("encoding_limits", "hash", "list", "list_block", "set"),
+        *("encoding_limits", "field_deadlines", "hash", "list", "list_block", "set"),
         *("stream", "stream_node", "values", "zset", "zset_index"),
     ),
     "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),

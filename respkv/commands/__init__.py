@@ -11,7 +11,8 @@ import respkv.commands.generic.scan
 import respkv.commands.generic.sort
 import respkv.commands.geo.basic
 import respkv.commands.geo.search
-import respkv.commands.hashes
+import respkv.commands.hashes.basic
+import respkv.commands.hashes.expire
 import respkv.commands.hyperloglog.basic
 import respkv.commands.internal
 import respkv.commands.lists

@@ -15,12 +15,23 @@ TOPOLOGY_KEY: Final = b"register"
 
 @command(name="RESPKV.SWEEP", arity=2, flags=WRITE | INTERNAL, group="internal")
 def sweep(keyspace: Keyspace, argv: Argv) -> int:
-    """Active expiration: remove at most argv[1] keys that have expired by the entry's time.
+    """Active expiration: remove at most argv[1] expired keys, and as many expired hash fields.
 
     Logging a DEL for each key would be wrong: the key may hold a newer value when the entry is
     applied.
     """
+    keyspace.sweep_fields(int(argv[1]))
     return keyspace.sweep(int(argv[1]))
+
+
+@command(name="RESPKV.EXPIRE", arity=-3, flags=WRITE | INTERNAL, group="internal")
+def expire(keyspace: Keyspace, argv: Argv) -> str:
+    """Look up keys, which removes those that have expired. Arguments: the database, the keys."""
+    db = int(argv[1])
+    if db < len(keyspace.databases):
+        for key in argv[2:]:
+            keyspace.contains_in(db, key)
+    return OK
 
 
 @command(name="RESPKV.EVICT", arity=-4, flags=WRITE | INTERNAL, group="internal")

@@ -1,7 +1,10 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
-from respkv.keyspace.expires import Deadlines
+from respkv.keyspace.expires import Deadlines, window_end_ms
+from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.key_index import KeyIndex
+from respkv.keyspace.types.field_deadlines import NEVER
+from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.values import Container, Value
 
 
@@ -19,6 +22,7 @@ class Database:
         self.positions = KeyIndex()
         self.keys: list[bytes] = self.positions.keys
         self.deadlines = Deadlines(self.positions)
+        self._expiring_hashes = ExpiringHashes()  # stale for the `uncounted` keys
         # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.
         self.used_bytes: int = 0
         self.grown_bytes: dict[bytes, int] = {}  # of strings changed in place
@@ -31,6 +35,35 @@ class Database:
         self.round_end_ms: int = 0
         self.unpackings: int = 0  # since the last step of packing
 
+    def expiring_hashes(self) -> ExpiringHashes:
+        """Return the index of hashes with field deadlines, brought up to date."""
+        if self.uncounted:
+            self.count_changed()
+        return self._expiring_hashes
+
+    def may_have_expired(self, now_ms: int) -> bool:
+        """Return False if no key and no field can have expired by `now_ms`."""
+        if self.deadlines.count and window_end_ms(self.deadlines.first_window() - 1) < now_ms:
+            return True
+        return self.expiring_hashes().earliest_ms() < now_ms
+
+    def unexpired(self, keys: list[bytes], now_ms: int) -> list[bytes]:
+        """Return the keys that have not expired, nor all their fields; possibly the same list."""
+        keys = self.deadlines.unexpired(keys, now_ms)
+        if self.expiring_hashes().earliest_ms() >= now_ms:
+            return keys
+        return [key for key in keys if not has_only_expired_fields(self.values.get(key), now_ms)]
+
+    def next_expiry_ms(self, key: bytes, now_ms: int) -> int:
+        """Return the next deadline of `key` or its fields; -1 if there is none or the key is absent."""
+        deadline_ms, value = self.deadlines.get(key), self.values.get(key)
+        next_ms = NEVER if deadline_ms is None else deadline_ms
+        if isinstance(value, Hash) and value.deadlines is not None:
+            if has_only_expired_fields(value, now_ms):
+                return -1
+            next_ms = min(next_ms, value.deadlines.next_ms(now_ms))
+        return next_ms if now_ms <= next_ms < NEVER else -1
+
     def unpacked_count(self) -> int:
         """Return how many keys are noted as holding a small unpacked value."""
         return len(self.unpacked_earlier) + len(self.unpacked_lately)
@@ -38,7 +71,7 @@ class Database:
     def count(self, key: bytes, value: Value) -> None:
         """Add the memory of a value (not `bytes`) that was stored at `key` or changed there.
 
-        If it is small and unpacked, its key is noted for packing.
+        If it is small and unpacked, its key is noted for packing. Field deadlines are indexed.
         """
         if isinstance(value, Container):
             size = value.memory_bytes()
@@ -46,6 +79,8 @@ class Database:
             value.counted_bytes = size
             if value.is_small() and key not in self.unpacked_earlier:
                 self.unpacked_lately[key] = None
+            elif isinstance(value, Hash) and value.deadlines is not None:
+                self._expiring_hashes.update(key, value.deadlines)
         elif not isinstance(value, bytes):
             size = len(value) if isinstance(value, bytearray) else value.memory_bytes()
             self.used_bytes += size - self.grown_bytes.get(key, 0)
@@ -60,9 +95,11 @@ class Database:
         self.uncounted.clear()
 
     def discount(self, key: bytes, value: Value) -> None:
-        """Subtract the memory of a value (not `bytes`) that is leaving `key`."""
+        """Undo `count` for a value (not `bytes`) that is leaving `key`."""
         if isinstance(value, Container):
             self.used_bytes -= value.counted_bytes
             value.counted_bytes = 0
+            if isinstance(value, Hash) and value.deadlines is not None:
+                self._expiring_hashes.remove(key, value.deadlines)
         else:
             self.used_bytes -= self.grown_bytes.pop(key, 0)

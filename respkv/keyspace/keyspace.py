@@ -21,7 +21,7 @@ from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
-from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
+from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
@@ -29,6 +29,7 @@ from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.memory_estimate import (
     BUCKET_BYTES,
     DEADLINE_BYTES,
@@ -43,10 +44,15 @@ FLUSH_PER_KEY_SEMANTICS: Final = 2
 # From this version on, WATCH compares deadlines, and removing an expired key is not a change.
 WATCH_EXPIRY_SEMANTICS: Final = 4
 SHARED_STRINGS_SEMANTICS: Final = 4  # from this version on, snapshots may have T and L chunks
+# From this version on, a write expires a key before it replaces it, and RESPKV.EXPIRE exists.
+PROMPT_EXPIRY_SEMANTICS: Final = 5
+
+FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
+SEEN_EXPIRED_MAX: Final = 500
 
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
-# WATCH state of a key: database, key, modification counter, and its future deadline or -1. The
-# deadline is needed because it passes without a change to the counter.
+# WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
+# fields, or -1. The deadline is needed because it passes without a change to the counter.
 Watched = tuple[int, bytes, int, int]
 # A changed key; None for entire databases; or a callback to run at this point in the sequence.
 Change = bytes | None | Callable[[], None]
@@ -68,7 +74,8 @@ class Keyspace:
     log time plus `clock_offset_ms`; the offset is 0 until a clock has been corrected.
 
     A key has expired when now > deadline, strictly, as in Redis. While `applying`, a lookup that
-    meets an expired key deletes it; otherwise the key merely reads as absent.
+    meets an expired key deletes it; otherwise the key merely reads as absent. The same holds for a
+    hash whose fields have all expired. Any other hash that a lookup returns may hold expired fields.
     """
 
     def __init__(self, databases: int = 16) -> None:
@@ -96,11 +103,14 @@ class Keyspace:
         self.limits: Limits = Limits()  # node-local options, not replicated
         self.accesses: AccessTracker | None = None  # node-local LRU/LFU tracking
         self.command_stats: CommandStats = CommandStats()  # calls by this node's clients
-        self.hits: int = 0  # this and the next four are node-local statistics
+        self.hits: int = 0  # this and the next five are node-local statistics
         self.misses: int = 0
         self.expired: int = 0
+        self.expired_fields: int = 0
         self.evicted: int = 0
         self.evicted_bytes: int = 0
+        # (database, key) where reads have met something expired; the replica logs its removal.
+        self.seen_expired: dict[tuple[int, bytes], None] = {}
         self.counters: list[int] = [0] * COUNTERS
         self._term: int = 0
         self.index: int = 0
@@ -173,10 +183,19 @@ class Keyspace:
         A small container may be `Packed`, which suits callers that need only its type or length.
 
         Raises:
-            LogTimeBehind: not applying, and the key has expired only by the leader's clock.
+            LogTimeBehind: not applying, and the key or a field has expired only by the leader's
+                clock.
         """
         value = self._values.get(key)
-        if value is None or (self._deadlines.count and self._expired(key)):
+        if (
+            value is None
+            or (self._deadlines.count and self._expired(key))
+            or (
+                isinstance(value, Hash)
+                and value.deadlines is not None
+                and self._emptied(key, value)
+            )
+        ):
             if not self.applying:
                 self.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -222,7 +241,8 @@ class Keyspace:
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
-        if key not in self._values or (self._deadlines.count and self._expired(key)):
+        value = self._values.get(key)
+        if value is None or self._is_gone(key, value):
             if not self.applying:
                 self.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -237,6 +257,12 @@ class Keyspace:
 
     def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> None:
         old = self._values.get(key)
+        if (
+            old is not None
+            and (self._deadlines.count or type(old) is Hash)
+            and self._expires_before_write(key, old)
+        ):
+            old = None
         growth = len(value) if type(value) is bytes else 0
         if old is None:
             self.notify(NEW, b"new", key)
@@ -293,8 +319,9 @@ class Keyspace:
             self.notify(GENERIC, b"del", key)
 
     def delete(self, key: bytes) -> bool:
-        """Remove `key`, expired or not; return whether it was there."""
-        if key not in self._values:
+        """Remove `key`; return False if it was absent, or has been removed as expired instead."""
+        value = self._values.get(key)
+        if value is None or self._expires_before_write(key, value):
             return False
         self._release(self._unlink(key))
         return True
@@ -319,6 +346,8 @@ class Keyspace:
     def move(self, key: bytes, db: int, new_key: bytes) -> None:
         """Move an existing key and its deadline to `new_key` of `db`, replacing what is there."""
         deadline_ms = self._deadlines.get(key)
+        if self.semantics >= PROMPT_EXPIRY_SEMANTICS:
+            self.contains_in(db, new_key)  # removes it if it has expired
         if new_key in self.databases[db].values:
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
         self.store(db, new_key, self._unlink(key), deadline_ms)
@@ -380,7 +409,7 @@ class Keyspace:
         return True
 
     def next_deadline_ms(self) -> int | None:
-        """Return when the next sweep is due, up to 1 s after the earliest deadline."""
+        """Return when the next sweep of keys is due, up to 1 s after the earliest deadline."""
         window = -1
         for database in self.databases:
             if database.deadlines.count:
@@ -416,6 +445,68 @@ class Keyspace:
         self.expired += removed
         return removed
 
+    def sweep_fields(self, fields_max: int) -> None:
+        """Remove about `fields_max` expired hash fields at most, earliest first in each database."""
+        selected_db = self.db_index
+        for db, database in enumerate(self.databases):
+            for key in database.expiring_hashes().due(self.now_ms, fields_max):
+                self.select(db)
+                hash_ = self._values[key]
+                if fields_max > 0 and isinstance(hash_, Hash) and not self._expired(key):
+                    # Finding a hash costs about as much as removing one of its fields.
+                    fields_max -= 1 + self._expire_first_fields(key, hash_, fields_max)
+        self.select(selected_db)
+
+    def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
+        """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
+        self.expired_fields += sum([hash_.remove(field) for field in fields])
+        self._uncounted[key] = None
+        if self.changed is not None:
+            self.changed.append(key)
+        self.notify(HASH, b"hexpired", key)
+
+    def _expire_first_fields(self, key: bytes, hash_: Hash, fields_max: int) -> int:
+        """Remove up to `fields_max` expired fields, or the key if all have expired; count them."""
+        count = hash_.count_expired(self.now_ms)
+        if count < len(hash_):
+            count = min(count, fields_max)
+            self.expire_fields(key, hash_, hash_.ensure_deadlines().first_fields(count))
+        else:
+            self.expired_fields += count
+            self._release(self._unlink(key, has_expired=True))
+            self.notify(HASH, b"hexpired", key)
+            self.notify(GENERIC, b"del", key)
+        return count
+
+    def _expires_before_write(self, key: bytes, old: Value) -> bool:
+        """Remove a value that is about to be replaced, if it has expired; return whether so."""
+        return (
+            self.applying and self.semantics >= PROMPT_EXPIRY_SEMANTICS and self._is_gone(key, old)
+        )
+
+    def _is_gone(self, key: bytes, value: Value) -> bool:
+        if self._deadlines.count and self._expired(key):
+            return True
+        return isinstance(value, Hash) and value.deadlines is not None and self._emptied(key, value)
+
+    def _emptied(self, key: bytes, hash_: Hash) -> bool:
+        """Like `_expired`, for the fields of a hash: return whether all of them have expired."""
+        count = hash_.count_expired(max(self.now_ms, 0 if self.applying else self.leader_ms))
+        if not count:
+            return False
+        is_empty = count == len(hash_)
+        if not self.applying:
+            self._note_expired(key)
+            if count > hash_.count_expired(self.now_ms):
+                raise LogTimeBehind
+        elif is_empty or count <= FIELDS_ON_LOOKUP:
+            self._expire_first_fields(key, hash_, count)
+        return is_empty
+
+    def _note_expired(self, key: bytes) -> None:
+        if len(self.seen_expired) < SEEN_EXPIRED_MAX:
+            self.seen_expired[self.db_index, key] = None
+
     def _expired(self, key: bytes) -> bool:
         latest_ms = self.leader_ms if self.leader_ms > self.now_ms else self.now_ms
         deadline_ms = self._deadlines.if_due(key, latest_ms)
@@ -426,8 +517,11 @@ class Keyspace:
                 self._release(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
                 self.expired += 1
+            else:
+                self._note_expired(key)
             return True
         if deadline_ms < self.leader_ms and not self.applying:
+            self._note_expired(key)
             raise LogTimeBehind
         return False
 
@@ -458,7 +552,7 @@ class Keyspace:
         start, end = self._scanned(cursor, count)
         found = self._keys[start:end]
         found.reverse()
-        if self._deadlines.count:
+        if self._database.may_have_expired(max(self.now_ms, self.leader_ms)):
             found = [key for key in found if self.contains(key)]
         return start, found
 
@@ -481,7 +575,7 @@ class Keyspace:
 
     def all_keys(self) -> list[bytes]:
         """Return every key that has not expired."""
-        if self._deadlines.count:
+        if self._database.may_have_expired(max(self.now_ms, self.leader_ms)):
             return [key for key in list(self._keys) if self.contains(key)]
         return list(self._keys)
 
@@ -493,15 +587,13 @@ class Keyspace:
         Raises:
             LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
         """
-        if self._deadlines.count and self.leader_ms > self.now_ms:
-            window = self._deadlines.first_window()
-            if window_end_ms(window - 1) < self.leader_ms:
-                raise LogTimeBehind
+        if self.leader_ms > self.now_ms and self._database.may_have_expired(self.leader_ms):
+            raise LogTimeBehind
         return self._keys[start:end]
 
     def live(self, keys: list[bytes]) -> list[bytes]:
         """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
-        return self._deadlines.unexpired(keys, self.now_ms)
+        return self._database.unexpired(keys, self.now_ms)
 
     def flush(self, db: int) -> int:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
@@ -557,7 +649,7 @@ class Keyspace:
         self.track_accesses(replaced.accesses)
         self.hits, self.misses = replaced.hits, replaced.misses
         self.expired, self.evicted = replaced.expired, replaced.evicted
-        self.evicted_bytes = replaced.evicted_bytes
+        self.expired_fields, self.evicted_bytes = replaced.expired_fields, replaced.evicted_bytes
         self._lazy_free = replaced._lazy_free
         for database in replaced.databases:
             self._lazy_free.add_database(database)
@@ -630,8 +722,8 @@ class Keyspace:
         ]
         used_bytes = self._database.used_bytes
         for key in unchanged:
-            self.delete(key)
-            self.notify(EVICTED, b"evicted", key)
+            if self.delete(key):
+                self.notify(EVICTED, b"evicted", key)
         self.evicted_bytes += used_bytes - self._database.used_bytes
         self.evicted += len(unchanged)
         self.select(selected_db)
@@ -659,15 +751,9 @@ class Keyspace:
 
     def watched(self, db: int, key: bytes) -> Watched:
         """Return the WATCH state of a key, for a later `has_changed`."""
-        deadline_ms = self.databases[db].deadlines.get(key)
-        # The key may already have expired, swept or not. Under semantics 3 only the removal counts
-        # as a change.
-        if (
-            deadline_ms is None
-            or deadline_ms < self.now_ms
-            or self.semantics < WATCH_EXPIRY_SEMANTICS
-        ):
-            deadline_ms = -1
+        deadline_ms = -1  # under semantics 3 only the removal counts as a change
+        if self.semantics >= WATCH_EXPIRY_SEMANTICS:
+            deadline_ms = self.databases[db].next_expiry_ms(key, self.now_ms)
         return db, key, self.counter(db, key), deadline_ms
 
     def has_changed(self, watched: Watched) -> bool:
@@ -706,7 +792,7 @@ class Keyspace:
 
     def _live_keys(self, db: int) -> list[bytes]:
         database = self.databases[db]
-        return database.deadlines.unexpired(database.keys, self.now_ms)
+        return database.unexpired(database.keys, self.now_ms)
 
     # --- snapshots and digests ---------------------------------------------------------------
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from respkv.keyspace.database import Database
 from respkv.keyspace.expires import Deadlines
+from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.key_index import KeyIndex
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
@@ -21,7 +22,7 @@ class LazyFreeQueue:
 
     def __init__(self) -> None:
         self.freed = 0  # values
-        self._indexes: list[KeyIndex | Deadlines] = []
+        self._indexes: list[KeyIndex | Deadlines | ExpiringHashes] = []
         self._values: list[dict[bytes, Value]] = []
         self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
@@ -44,7 +45,7 @@ class LazyFreeQueue:
 
     def add_database(self, database: Database) -> None:
         """Queue an entire database that was replaced by an empty one."""
-        self._indexes += (database.positions, database.deadlines)
+        self._indexes += (database.positions, database.deadlines, database.expiring_hashes())
         self._values.append(database.values)
         self._dicts += (database.accesses, database.grown_bytes)
         self._dicts += (database.unpacked_earlier, database.unpacked_lately)

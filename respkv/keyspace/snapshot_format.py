@@ -141,7 +141,7 @@ def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
             yield _strings(db, keys, values, packer)
             keys, values, size = [], [], 0
         if isinstance(value, Container):
-            head = _CONTAINER.pack(b"C", db, value.type_code, len(key))
+            head = _CONTAINER.pack(b"C", db, value.dump_code(), len(key))
             yield head + key + value.dump(packer)
         elif packer.is_long(value):
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)

@@ -15,8 +15,8 @@ from respkv.backup.writer.large_values import (
 )
 from respkv.backup.writer.pipeline import Pipeline, Router
 from respkv.keyspace.rdb.containers import neutral_of, shift_times
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.values import Neutral, dump_value
+from respkv.keyspace.rdb.hashes import ExpiringHash
+from respkv.keyspace.rdb.values import Neutral, payload_of
 from respkv.keyspace.types.values import Container, Value
 
 SMALL_ELEMENTS: Final = 4_000
@@ -58,7 +58,7 @@ class KeyWriter:
         self._pipeline.flush()
 
     def put(self, key: bytes, value: Value, deadline_ms: int, shift_ms: int) -> None:
-        """Write a key. Its deadline is Unix time, or 0. `shift_ms` is added to a stream's times."""
+        """Write a key. Its deadline is Unix time, or 0. `shift_ms` is added to the value's times."""
         if isinstance(value, Container):
             neutral = shift_times(neutral_of(value), shift_ms)
             if len(value) > SMALL_ELEMENTS or value.unpacked_bytes() > PIECE_BYTES:
@@ -73,13 +73,14 @@ class KeyWriter:
             self._pipeline.add(key, pack_command(command), 1)
 
     def _put_container(self, key: bytes, value: Neutral, deadline_ms: int) -> None:
-        if self._existing is Existing.NONE and value[0] in _IDEMPOTENT_TYPES:
+        is_plain = value[0] in _IDEMPOTENT_TYPES and not isinstance(value[1], ExpiringHash)
+        if self._existing is Existing.NONE and is_plain:
             commands = [pack_command(adding_command(key, value))]
             if deadline_ms:
                 commands.append(pack_command((b"PEXPIREAT", key, deadline_ms)))
             self._pipeline.add(key, b"".join(commands), len(commands))
         else:
-            command = (b"RESTORE", key, deadline_ms, seal(dump_value(value)))
+            command = (b"RESTORE", key, deadline_ms, payload_of(value))
             self._pipeline.add(key, pack_command(command + self._restore_options), 1)
 
     def _put_large(self, key: bytes, value: Neutral, deadline_ms: int) -> None:
@@ -100,7 +101,8 @@ class KeyWriter:
                 if router.call_once(address, rename, names[-1], key) != 0:
                     return True
             except Refused as refusal:
-                if deadline_ms and "no such key" in str(refusal):  # it has expired
+                may_expire = deadline_ms or isinstance(value[1], ExpiringHash)
+                if may_expire and "no such key" in str(refusal):
                     return True
                 raise
             router.call_once(address, b"DEL", names[-1])

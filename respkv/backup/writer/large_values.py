@@ -5,10 +5,12 @@ from functools import cache
 from itertools import count
 from typing import Final
 
+from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.streams import NeutralStream
 from respkv.keyspace.rdb.values import Neutral, dump_value
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.stream import MAX_ID
 
 PIECE_BYTES: Final = 1 << 20
@@ -43,6 +45,8 @@ def building_commands(key: bytes, value: Neutral) -> Iterator[Command]:
             yield b"APPEND", key, content[at : at + PIECE_BYTES]
     elif name == "stream":
         yield from _stream_commands(key, content)
+    elif isinstance(content, ExpiringHash):
+        yield from _expiring_hash_commands(key, content)
     else:
         for piece in _pieces(arguments_of(value), 2 if name in ("hash", "zset") else 1):
             yield _ADDS[name], key, *piece
@@ -69,6 +73,16 @@ def _pieces(items: Sequence[bytes], width: int) -> Iterator[Sequence[bytes]]:
         if size >= PIECE_BYTES or end - start >= PIECE_ITEMS or end == len(items):
             yield items[start:end]
             start, size = end, 0
+
+
+def _expiring_hash_commands(key: bytes, hash_: ExpiringHash) -> Iterator[Command]:
+    by_deadline: dict[int, list[bytes]] = {}
+    for field, value, deadline_ms in hash_.entries():
+        by_deadline.setdefault(deadline_ms, []).extend((field, value))
+    for deadline_ms, items in by_deadline.items():
+        expiry = () if deadline_ms == NEVER else (b"PXAT", deadline_ms)
+        for piece in _pieces(items, 2):
+            yield b"HSETEX", key, *expiry, b"FIELDS", len(piece) // 2, *piece
 
 
 def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:

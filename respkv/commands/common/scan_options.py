@@ -40,15 +40,24 @@ class ScanOptions:
         self.count = 10
         self.matches: Callable[[bytes], object] | None = None
         self.type_name: str | None = None
+        self.omits_values = False
 
-    def parse(self, argv: Argv, position: int, accepts_type: bool = False) -> None:
+    def parse(
+        self, argv: Argv, position: int, accepts_type: bool = False, omission: bytes = b""
+    ) -> None:
         """Parse MATCH, COUNT and, if accepted, TYPE, starting at argv[position].
+
+        `omission` is the command's option for a reply without values, if it has one.
 
         Raises:
             CommandError: an option is invalid.
         """
         while position < len(argv):
             option = argv[position].upper()
+            if omission and option == omission:
+                self.omits_values = True
+                position += 1
+                continue
             if position + 1 == len(argv):
                 raise BadSyntax
             if option == b"COUNT":
@@ -90,6 +99,8 @@ class ScanOptions:
         self, cursor: int, visited: list[bytes], values: list[Any], render: Callable[[Any], bytes]
     ) -> Reply:
         """Return the reply for one page of members with their values, filtered by MATCH."""
+        if self.omits_values:
+            return self.page_reply(cursor, visited)
         steps = _with_values(cursor, visited, values, self.matches, render)
         return _stepped_if_long(steps, visited, values)
 

@@ -10,8 +10,8 @@ from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
-from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
-from respkv.keyspace.rdb.values import STREAM_2, Neutral, dump_value, load_value
+from respkv.keyspace.rdb.payload import body_bytes, version_of
+from respkv.keyspace.rdb.values import STREAM_2, Neutral, load_value, payload_of
 from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.wire.reply import OK
 
@@ -23,7 +23,7 @@ def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
     value = keyspace.lookup(argv[1])
     if value is None:
         return None
-    return seal(dump_value(shift_times(neutral_of(value), keyspace.clock_offset_ms)))
+    return payload_of(shift_times(neutral_of(value, keyspace.now_ms), keyspace.clock_offset_ms))
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="generic", keys=(1, 1, 1),

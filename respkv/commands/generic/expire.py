@@ -94,7 +94,7 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
 
     Errors are checked in the same order as in Redis' expireGenericCommand.
     """
-    conditions = _parse_conditions(argv) if len(argv) > 3 else 0
+    conditions = parse_conditions(argv[3:]) if len(argv) > 3 else 0
     when = parse_int64(argv[2])
     if unit_ms == 1000 and not INT64_MIN // 1000 < when <= INT64_MAX // 1000:
         raise InvalidExpireTime(name)
@@ -105,7 +105,7 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
     key = argv[1]
     if keyspace.lookup(key) is None:
         return 0
-    if conditions and not _condition_holds(conditions, keyspace.deadline(key), deadline_ms):
+    if conditions and not condition_holds(conditions, keyspace.deadline(key), deadline_ms):
         return 0
     if deadline_ms <= keyspace.now_ms:
         keyspace.delete(key)
@@ -116,9 +116,10 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
     return 1
 
 
-def _parse_conditions(argv: Argv) -> int:
+def parse_conditions(options: Argv) -> int:
+    """Parse NX, XX, GT and LT into a mask for `condition_holds`."""
     conditions = 0
-    for option in argv[3:]:
+    for option in options:
         condition = _CONDITIONS.get(option.upper())
         if condition is None:
             raise CommandError(b"ERR Unsupported option %b" % quoted(option))
@@ -130,8 +131,8 @@ def _parse_conditions(argv: Argv) -> int:
     return conditions
 
 
-def _condition_holds(conditions: int, old_ms: int | None, new_ms: int) -> bool:
-    """Evaluate NX, XX, GT and LT; a key without a deadline counts as having an infinite TTL."""
+def condition_holds(conditions: int, old_ms: int | None, new_ms: int) -> bool:
+    """Evaluate NX, XX, GT and LT; no deadline counts as an infinite TTL."""
     if old_ms is None:
         return not conditions & (_XX | _GT)
     if conditions & _NX:

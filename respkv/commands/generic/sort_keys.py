@@ -149,7 +149,9 @@ class Pattern:
             return None
         value = keyspace.lookup(self.prefix + element + self.suffix)
         if self.field is not None:
-            return value.get(self.field) if isinstance(value, (Hash, PackedHash)) else None
+            if not isinstance(value, (Hash, PackedHash)):
+                return None
+            return value.get(self.field, keyspace.now_ms)
         return None if value is None or isinstance(value, Container) else bytes(value)
 
 

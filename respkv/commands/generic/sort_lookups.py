@@ -68,7 +68,7 @@ class Lookups:
         # Lookup IDs by the index of their key's modification counter. A lookup's ID is
         # element position * len(patterns) + pattern number.
         self._by_counter: dict[int, list[int]] = {}
-        self._volatile: list[int] = []  # lookups whose key has a deadline
+        self._volatile: list[int] = []  # lookups whose key or its fields will expire
         held.append(self._volatile)
 
     def steps(self) -> Steps[bool]:
@@ -141,6 +141,7 @@ class Lookups:
                 self.found[number][at] = self._lookup(pattern, element, lookup_id)
 
     def _lookup(self, pattern: Pattern, element: bytes, lookup_id: int) -> bytes | None:
-        if self._keyspace.deadline(pattern.key_of(element)) is not None:
+        database = self._keyspace.databases[self._db]
+        if database.next_expiry_ms(pattern.key_of(element), self._keyspace.now_ms) >= 0:
             self._volatile.append(lookup_id)
         return pattern.lookup(self._keyspace, element)

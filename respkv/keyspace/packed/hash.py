@@ -31,8 +31,8 @@ class PackedHash(Packed):
     type_code: ClassVar[int] = 1
     type_name: ClassVar[str] = "hash"
 
-    def get(self, field: bytes) -> bytes | None:
-        """Return the value of `field`, None when it is not there."""
+    def get(self, field: bytes, now_ms: int = 0) -> bytes | None:
+        """Return the value of `field`, None when it is not there; no packed field expires."""
         data = self.data
         count = data[0]
         position = position_of(data, HEADER_BYTES + 2 * count, field)

@@ -1,12 +1,15 @@
 """Converts between neutral RDB values and respkv's value types."""
 
+from array import array
 from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.streams import NeutralGroup, NeutralStream, Pending
 from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
@@ -26,8 +29,15 @@ def value_of(neutral: Neutral) -> Value:
     return _VALUE_OF[name](content)
 
 
-def neutral_of(value: Value) -> Neutral:
-    """Return the neutral form of a value."""
+def neutral_of(value: Value, now_ms: int = 0) -> Neutral:
+    """Return the neutral form of a value, without the hash fields that have expired by `now_ms`."""
+    if isinstance(value, Hash) and value.deadlines is not None:
+        live = ExpiringHash([], [])
+        for at, deadline_ms in enumerate(value.deadlines.by_position):
+            if deadline_ms >= now_ms:
+                live.items += (value.fields.items[at], value.values[at])
+                live.deadlines.append(deadline_ms)
+        return "hash", live.simplified()
     if isinstance(value, Container):
         return value.type_name, _CONTENT_OF[value.type_name](value.unpacked())
     return "string", bytes(value)
@@ -36,6 +46,10 @@ def neutral_of(value: Value) -> Neutral:
 def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
     """Shift a value's timestamps in place: payloads use Unix time, the keyspace log time."""
     content = neutral[1]
+    if by_ms and isinstance(content, ExpiringHash):
+        content.deadlines = [
+            at if at == NEVER else max(shifted_ms(at, by_ms), 0) for at in content.deadlines
+        ]
     if by_ms and isinstance(content, NeutralStream):
         for group in content.groups:
             group.consumers = [(name, shifted_ms(seen, by_ms)) for name, seen in group.consumers]
@@ -48,10 +62,13 @@ def _string(value: bytes) -> Value:
     return value
 
 
-def _hash(items: list[bytes]) -> Hash:
+def _hash(content: list[bytes] | ExpiringHash) -> Hash:
+    items = content.items if isinstance(content, ExpiringHash) else content
     hash_ = Hash()
     if hash_.set_all(items) * 2 != len(items):
         raise BadDataFormat
+    if isinstance(content, ExpiringHash):
+        hash_.ensure_deadlines().set_all(array("Q", content.deadlines))
     return hash_
 
 

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb import values
+from respkv.keyspace.rdb import hashes, values
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
 from respkv.keyspace.rdb.primitives import Reader
 
@@ -22,7 +22,9 @@ def estimate_payload_memory(payload: bytes) -> int:
     reader = Reader(payload, len(payload) - FOOTER_BYTES)
     try:
         kind = reader.byte()
-        if kind in _PLAIN:
+        if kind in (hashes.REDIS_TABLE, hashes.REDIS_LISTPACK):
+            reader.take(hashes.TIME_BYTES)
+        if kind in _PLAIN or kind in (hashes.VALKEY_TABLE, hashes.REDIS_TABLE):
             return len(payload) + ITEM_BYTES * reader.count()
         if kind not in _IN_NODES:
             return reader.skip_string() * (PACKED_TIMES if kind != values.STRING else 1)

@@ -2,15 +2,24 @@
 
 A neutral value is (type name, content). The content is bytes for a string, a list of bytes for a
 list or set, [field, value, ...] for a hash, [(member, score), ...] for a sorted set, and a
-`NeutralStream` for a stream. respkv writes the plain encodings: every Redis version reads them and
-compacts them according to its own limits.
+`NeutralStream` for a stream. A hash with field deadlines is an `ExpiringHash`.
+
+respkv writes the plain encodings: every Redis version reads them and compacts them according to
+its own limits.
 """
 
 from typing import Any, Final
 
 from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.hashes import (
+    EXPIRING_HASH_TYPES,
+    ExpiringHash,
+    dump_expiring_hash,
+    load_expiring_hash,
+)
 from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
+from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.primitives import (
     Reader,
     pack_double,
@@ -19,7 +28,7 @@ from respkv.keyspace.rdb.primitives import (
     pack_strings,
 )
 from respkv.keyspace.rdb.streams import dump_stream, load_stream
-from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
 
 Neutral = tuple[str, Any]
 
@@ -78,12 +87,29 @@ def read_value(reader: Reader, kind: int, version: int) -> Neutral:
         return "zset", _scores_parsed(ziplist_items(reader.string()))
     if kind == ZSET_LISTPACK:
         return "zset", _scores_parsed(listpack_items(reader.string()))
+    if kind in EXPIRING_HASH_TYPES:
+        return "hash", load_expiring_hash(reader, kind, version).simplified()
     raise BadDataFormat
 
 
-def dump_value(value: Neutral) -> bytes:
-    """Serialize a neutral value in the form that `load_value` reads."""
+def needed_version(value: Neutral) -> int:
+    """Return the RDB version that holds all of a value; Valkey's, where Redis has one too."""
+    return VALKEY_9 if isinstance(value[1], ExpiringHash) else REDIS_7_0
+
+
+def payload_of(value: Neutral) -> bytes:
+    """Return the payload for DUMP and RESTORE."""
+    version = needed_version(value)
+    return seal(dump_value(value, version), version)
+
+
+def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
+    """Serialize a neutral value for `load_value`; state that the version lacks is dropped."""
     name, content = value
+    if isinstance(content, ExpiringHash):
+        if version >= REDIS_7_4:
+            return dump_expiring_hash(content, version)
+        content = content.items
     if name == "string":
         return b"\0" + pack_string(content)
     if name == "list":

@@ -1,5 +1,6 @@
 """The hash type: fields and values in parallel dense lists."""
 
+from array import array
 from collections.abc import Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
@@ -7,15 +8,20 @@ from typing import ClassVar, Final
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container, Value
 
 ENTRY_BYTES: Final = 180  # measured: two bytes objects, a slot in a dict, an int, two list slots
 HASH_BYTES: Final = 250  # an empty one
+EXPIRING_CODE: Final = 6  # of a dump that ends with the deadlines, u64 for each field
 
 
 class Hash(Container):
-    """Fields in log order; `values[i]` belongs to `fields.items[i]`."""
+    """Fields in log order; `values[i]` belongs to `fields.items[i]`.
+
+    Expired fields stay until a log entry removes them. Only methods that take `now_ms` skip them.
+    """
 
     type_code: ClassVar[int] = 1
     type_name: ClassVar[str] = "hash"
@@ -24,6 +30,7 @@ class Hash(Container):
         super().__init__()
         self.fields: IndexedSet = IndexedSet()
         self.values: list[bytes] = []
+        self.deadlines: FieldDeadlines | None = None  # until a field gets one
         self.payload_bytes: int = 0
         # High-water marks: a Redis hash that has left the compact encoding never returns to it.
         self.peak_entries: int = 0
@@ -32,13 +39,31 @@ class Hash(Container):
     def __len__(self) -> int:
         return len(self.values)
 
-    def get(self, field: bytes) -> bytes | None:
-        """Return the value of `field`, None when it is not there."""
+    def get(self, field: bytes, now_ms: int = 0) -> bytes | None:
+        """Return the value of `field`, None when it is not there or has expired by `now_ms`."""
         position = self.fields.positions.get(field, -1)
-        return None if position < 0 else self.values[position]
+        deadlines = self.deadlines
+        if position < 0 or (deadlines is not None and deadlines.by_position[position] < now_ms):
+            return None
+        return self.values[position]
+
+    def deadline(self, field: bytes) -> int | None:
+        """Return the deadline of `field`, None if it has none or does not exist."""
+        deadline_ms = NEVER if self.deadlines is None else self.deadlines.get(field)
+        return None if deadline_ms == NEVER else deadline_ms
+
+    def ensure_deadlines(self) -> FieldDeadlines:
+        """Return `deadlines`, which is created if necessary."""
+        if self.deadlines is None:
+            self.deadlines = FieldDeadlines(self.fields)
+        return self.deadlines
+
+    def count_expired(self, now_ms: int) -> int:
+        """Return how many fields have expired and are not removed yet."""
+        return 0 if self.deadlines is None else self.deadlines.count_expired(now_ms)
 
     def set(self, field: bytes, value: bytes) -> bool:
-        """Store `value` at `field`; return whether the field is new."""
+        """Store `value` at `field`, which keeps its deadline; return whether the field is new."""
         position = self.fields.positions.get(field, -1)
         if position >= 0:
             self.payload_bytes += len(value) - len(self.values[position])
@@ -47,6 +72,8 @@ class Hash(Container):
             self.fields.positions[field] = len(self.values)
             self.fields.items.append(field)
             self.values.append(value)
+            if self.deadlines is not None:
+                self.deadlines.fields_added(1)
             self.payload_bytes += len(field) + len(value)
             if len(self.values) > self.peak_entries:
                 self.peak_entries = len(self.values)
@@ -65,6 +92,8 @@ class Hash(Container):
                     added += 1
             return added
         self.values += items[1::2]
+        if self.deadlines is not None:
+            self.deadlines.fields_added(len(items) // 2)
         sizes = list(map(len, items))
         self.payload_bytes += sum(sizes)
         self.peak_entries = max(self.peak_entries, len(self.values))
@@ -86,6 +115,8 @@ class Hash(Container):
             return False
         self.payload_bytes -= len(field) + len(self.values[position])
         close_gap(self.values, position)
+        if self.deadlines is not None:
+            self.deadlines.field_removed(field, position)
         return True
 
     def is_small(self) -> bool:
@@ -93,32 +124,52 @@ class Hash(Container):
             0 < len(self.values) <= SMALL_ELEMENTS
             and self.peak_entries <= SMALL_PEAK
             and self.peak_item_bytes < SHORT_BYTES
+            and self.deadlines is None
         )
 
     def encoding(self, limits: Limits) -> bytes:
+        if self.deadlines is not None:
+            return b"hashtable"  # as in Valkey
         return hash_encoding(self.peak_entries, self.peak_item_bytes, limits)
 
     def memory_bytes(self) -> int:
-        return HASH_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.values)
+        size = HASH_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.values)
+        return size if self.deadlines is None else size + self.deadlines.memory_bytes()
 
     def copy(self) -> "Hash":
         other = Hash()
         other.fields = self.fields.copy()
         other.values = self.values.copy()
+        if self.deadlines is not None:
+            other.deadlines = self.deadlines.copy_for(other.fields)
         other.payload_bytes = self.payload_bytes
         other.peak_entries = self.peak_entries
         other.peak_item_bytes = self.peak_item_bytes
         return other
 
+    def dump_code(self) -> int:
+        return (
+            EXPIRING_CODE if self.deadlines is not None and self.deadlines.count else self.type_code
+        )
+
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        return pack("<I", len(self.values)) + packer.pack(self.fields.items + self.values)
+        dumped = pack("<I", len(self.values)) + packer.pack(self.fields.items + self.values)
+        if self.deadlines is not None and self.deadlines.count:
+            dumped += pack(f"<{len(self.values)}Q", *self.deadlines.by_position)
+        return dumped
 
     def free_some(self, items: int) -> int:
         if self.values:
             freed = min(items, len(self.values))
             del self.values[-freed:]
             return freed
-        return self.fields.free_some(items)
+        freed = 0 if self.deadlines is None else self.deadlines.free_some(items)
+        return freed or self.fields.free_some(items)
+
+
+def has_only_expired_fields(value: Value | None, now_ms: int) -> bool:
+    """Return whether a value is a hash whose fields have all expired, so that its key is absent."""
+    return isinstance(value, Hash) and 0 < value.count_expired(now_ms) == len(value)
 
 
 def hash_encoding(peak_entries: int, peak_item_bytes: int, limits: Limits) -> bytes:
@@ -144,4 +195,13 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
     return hash_
 
 
+def load_expiring(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
+    """Like `load`, for a dump with deadlines."""
+    hash_ = load(dumped, shared)
+    deadlines = unpack_from(f"<{len(hash_)}Q", dumped, len(dumped) - 8 * len(hash_))
+    hash_.ensure_deadlines().set_all(array("Q", deadlines))
+    return hash_
+
+
 LOADERS[Hash.type_code] = load
+LOADERS[EXPIRING_CODE] = load_expiring

@@ -20,8 +20,8 @@ SMALL_PEAK: Final = 255  # the most elements that it has ever had
 class Container:
     """Base class of all values that are not strings.
 
-    Type codes are part of the dump format: 1 hash, 2 list, 3 set, 4 zset, 5 stream. A command that
-    empties a container deletes it (streams excepted).
+    Type codes are part of the dump format: 1 hash, 2 list, 3 set, 4 zset, 5 stream, 6 hash with
+    field deadlines. A command that empties a container deletes it (streams excepted).
     """
 
     __slots__ = ("counted_bytes", "heat")
@@ -65,8 +65,12 @@ class Container:
         """Return an independent copy (COPY)."""
         raise NotImplementedError
 
+    def dump_code(self) -> int:
+        """Return the type code of the dump; state that older releases lack needs its own."""
+        return self.type_code
+
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        """Serialize the content, order included, in the form that `LOADERS[type_code]` reads.
+        """Serialize the content, order included, in the form that `LOADERS[dump_code()]` reads.
 
         `packer` may replace strings that are shared with other values by references. The loader
         receives those strings as an argument.

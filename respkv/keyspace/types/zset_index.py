@@ -38,6 +38,10 @@ class ScoreIndex:
     def __len__(self) -> int:
         return self._count
 
+    def first_score(self) -> float:
+        """Return the lowest score; there must be an entry."""
+        return self._first_scores[0]
+
     def add(self, score: float, member: bytes) -> None:
         """Add an entry."""
         if not self._members:

@@ -1,17 +1,21 @@
 """Hash commands: HSET, HGET, HDEL, HINCRBY, HRANDFIELD, HSCAN and their variants."""
 
+from functools import partial
 from typing import cast
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, parse_int64
 from respkv.commands.common import long_double
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.hashes.live import live_picks, live_reply
 from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, VARIES, WRITE, Argv, command
-from respkv.errors import CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
+from respkv.errors import BadSyntax, CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.hash import PackedHash, new_packed_hash
-from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.field_deadlines import NEVER
+from respkv.keyspace.types.hash import Hash, hash_encoding
 from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 
 
@@ -19,7 +23,7 @@ from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 def hset(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2:
         raise WrongArity(argv[0].lower())
-    return _set_fields(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], b"hset")
+    return set_fields(keyspace, argv[1], lookup_any_hash(keyspace, argv[1]), argv[2:], b"hset")
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update")
@@ -30,33 +34,34 @@ def hmset(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW insert")
 def hsetnx(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = _lookup_any(keyspace, argv[1])
-    if hash_ is not None and hash_.get(argv[2]) is not None:
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    if hash_ is not None and hash_.get(argv[2], keyspace.now_ms) is not None:
         return 0
-    return _set_fields(keyspace, argv[1], hash_, argv[2:], b"hset")
+    return set_fields(keyspace, argv[1], hash_, argv[2:], b"hset")
 
 
 @command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
 def hget(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    hash_ = _lookup_any(keyspace, argv[1])
-    return None if hash_ is None else hash_.get(argv[2])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    return None if hash_ is None else hash_.get(argv[2], keyspace.now_ms)
 
 
 @command(arity=-3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
 def hmget(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
-    hash_ = _lookup_any(keyspace, argv[1])
+    hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is None:
         return [None] * (len(argv) - 2)
-    return [hash_.get(field) for field in argv[2:]]
+    return [hash_.get(field, keyspace.now_ms) for field in argv[2:]]
 
 
 @command(arity=-3, flags=WRITE | FAST, group="hash", keys=(1, 1, 1), access="RW delete")
 def hdel(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = lookup_hash(keyspace, argv[1])
+    fields = argv[2:]
+    hash_ = lookup_for_update(keyspace, argv[1], fields)
     if hash_ is None:
         return 0
     removed = 0
-    for field in argv[2:]:
+    for field in fields:
         if hash_.remove(field):
             removed += 1
     if removed:
@@ -66,7 +71,9 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=2, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
 def hlen(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = _lookup_any(keyspace, argv[1])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    if isinstance(hash_, Hash):
+        return len(hash_) - hash_.count_expired(keyspace.now_ms)
     return 0 if hash_ is None else len(hash_)
 
 
@@ -82,21 +89,27 @@ def hexists(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hgetall(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = _lookup_any(keyspace, argv[1])
+    hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is None:
         return MapReply([], [])
+    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
+        return live_reply(hash_, keyspace.now_ms, MapReply)
     return _reply(hash_, MapReply(hash_.all_fields(), hash_.all_values()))
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hkeys(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = _lookup_any(keyspace, argv[1])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
+        return live_reply(hash_, keyspace.now_ms, lambda fields, _: fields)
     return [] if hash_ is None else _reply(hash_, hash_.all_fields())
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = _lookup_any(keyspace, argv[1])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
+        return live_reply(hash_, keyspace.now_ms, lambda _, values: values)
     return [] if hash_ is None else _reply(hash_, hash_.all_values())
 
 
@@ -105,15 +118,15 @@ def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
 )
 def hincrby(keyspace: Keyspace, argv: Argv) -> int:
     increment = parse_int64(argv[3])
-    hash_ = _lookup_any(keyspace, argv[1])
-    old = None if hash_ is None else hash_.get(argv[2])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    old = None if hash_ is None else hash_.get(argv[2], keyspace.now_ms)
     number = 0 if old is None else int64_or_none(old)
     if number is None:
         raise CommandError(b"ERR hash value is not an integer")
     number += increment
     if not INT64_MIN <= number <= INT64_MAX:
         raise WouldOverflow
-    _set_fields(keyspace, argv[1], hash_, [argv[2], b"%d" % number], b"hincrby")
+    set_fields(keyspace, argv[1], hash_, [argv[2], b"%d" % number], b"hincrby", keeps_ttl=True)
     return number
 
 
@@ -124,14 +137,14 @@ def hincrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
     increment = long_double.parse(argv[3])
     if increment is None:
         raise CommandError(b"ERR value is NaN or Infinity")
-    hash_ = _lookup_any(keyspace, argv[1])
-    old = None if hash_ is None else hash_.get(argv[2])
+    hash_ = lookup_any_hash(keyspace, argv[1])
+    old = None if hash_ is None else hash_.get(argv[2], keyspace.now_ms)
     try:
         number = long_double.parse(b"0" if old is None else old)
     except NotAFloat:
         raise CommandError(b"ERR hash value is not a float") from None
     result = long_double.render(long_double.add(number, increment))
-    _set_fields(keyspace, argv[1], hash_, [argv[2], result], b"hincrbyfloat")
+    set_fields(keyspace, argv[1], hash_, [argv[2], result], b"hincrbyfloat", keeps_ttl=True)
     return result
 
 
@@ -147,7 +160,7 @@ def lookup_hash(keyspace: Keyspace, key: bytes) -> Hash | None:
     raise WrongType
 
 
-def _lookup_any(keyspace: Keyspace, key: bytes) -> Hash | PackedHash | None:
+def lookup_any_hash(keyspace: Keyspace, key: bytes) -> Hash | PackedHash | None:
     """Like `lookup_hash`, but a packed hash may stay packed."""
     value = keyspace.lookup_any_form(key)
     if value is None or isinstance(value, (Hash, PackedHash)):
@@ -155,12 +168,28 @@ def _lookup_any(keyspace: Keyspace, key: bytes) -> Hash | PackedHash | None:
     raise WrongType
 
 
-def _set_fields(
+def lookup_for_update(keyspace: Keyspace, key: bytes, fields: list[bytes]) -> Hash | None:
+    """Like `lookup_hash`, but first remove those of `fields` that have expired."""
+    hash_ = lookup_hash(keyspace, key)
+    if hash_ is not None and hash_.deadlines is not None:
+        _remove_if_expired(keyspace, key, hash_, fields)
+    return hash_
+
+
+def _remove_if_expired(keyspace: Keyspace, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
+    deadlines = hash_.ensure_deadlines()
+    expired = [field for field in fields if deadlines.get(field) < keyspace.now_ms]
+    if expired:
+        keyspace.expire_fields(key, hash_, expired)
+
+
+def set_fields(
     keyspace: Keyspace,
     key: bytes,
     hash_: Hash | PackedHash | None,
     items: list[bytes],
     event: bytes,
+    keeps_ttl: bool = False,
 ) -> int:
     """Store alternating fields and values in the hash at `key`; return how many fields are new."""
     if isinstance(hash_, PackedHash) and not hash_.accepts(len(items) >> 1, items):
@@ -172,6 +201,13 @@ def _set_fields(
             hash_.set_all(items)
         keyspace.set(key, hash_)
         added = len(hash_)
+    elif isinstance(hash_, Hash) and hash_.deadlines is not None:
+        fields = items[::2]
+        _remove_if_expired(keyspace, key, hash_, fields)
+        added = hash_.set_all(items)
+        if not keeps_ttl:
+            for field in fields:
+                hash_.deadlines.set(field, NEVER)
     elif len(items) == 2:
         added = 1 if hash_.set(items[0], items[1]) else 0
     else:
@@ -195,11 +231,15 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
         hash_ = lookup_hash(keyspace, key)
         if hash_ is None:
             return None
+        if hash_.count_expired(keyspace.now_ms):
+            return live_picks(keyspace, hash_, None, False)
         return hash_.fields.items[keyspace.rng().below(len(hash_))]
     count, with_values = parse_picks(argv[2:], b"WITHVALUES")
     hash_ = lookup_hash(keyspace, key)
     if hash_ is None or count == 0:
         return []
+    if hash_.count_expired(keyspace.now_ms):
+        return live_picks(keyspace, hash_, count, with_values)
     values = hash_.values if with_values else None
     return picks(keyspace.rng(), count, hash_.fields.items, values)
 
@@ -210,7 +250,17 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_hash(keyspace, argv[1])
     if hash_ is None:
         return [b"0", []]
-    options.parse(argv, 3)
-    if hash_.encoding(keyspace.limits) == b"listpack":
+    options.parse(argv, 3, omission=b"NOVALUES")
+    if options.omits_values and not accepts_newer_option(keyspace):
+        raise BadSyntax
+    # A small hash is one page, with deadlines too.
+    encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.limits)
+    if hash_.count_expired(keyspace.now_ms):
+        cursor, start, end = 0, 0, len(hash_)
+        if encoding != b"listpack":
+            cursor, start, end = hash_.fields.scan(options.cursor, options.count)
+        page = partial(options.page_reply_with_values, cursor, render=bytes)
+        return live_reply(hash_, keyspace.now_ms, page, start, end)
+    if encoding == b"listpack":
         return options.page_reply_with_values(0, hash_.all_fields(), hash_.all_values(), bytes)
     return options.reply_with_values(hash_.fields, hash_.values, bytes)
