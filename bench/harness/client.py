@@ -35,7 +35,7 @@ class Client:
         self._socket.sendall(data)
 
     def reply(self) -> bytes:
-        """Read one reply.
+        """Read one reply. The items of an array are joined with spaces.
 
         Raises:
             RuntimeError: the reply is an error or of an unsupported type.
@@ -44,6 +44,8 @@ class Client:
         if line[:1] == b"$":
             size = int(line[1:])
             return self._file.read(size + 2)[:-2] if size >= 0 else b""
+        if line[:1] == b"*":
+            return b" ".join([self.reply() for _ in range(int(line[1:]))])
         if line[:1] not in (b"+", b":", b"_"):
             raise RuntimeError(f"unexpected reply: {line!r}")
         return line[1:-2]
