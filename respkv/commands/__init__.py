@@ -2,6 +2,7 @@
 
 import respkv.commands.bitmaps
 import respkv.commands.common.blocking
+import respkv.commands.conditional_writes
 import respkv.commands.generic.databases
 import respkv.commands.generic.dump_restore
 import respkv.commands.generic.expire
@@ -14,6 +15,7 @@ import respkv.commands.geo.search
 import respkv.commands.hashes.basic
 import respkv.commands.hashes.expire
 import respkv.commands.hyperloglog.basic
+import respkv.commands.increx
 import respkv.commands.internal
 import respkv.commands.lists
 import respkv.commands.sets

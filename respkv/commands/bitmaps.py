@@ -3,6 +3,7 @@
 Bitmaps are strings. Bit 0 is the most significant bit of the first byte.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from respkv.commands.arguments import (
@@ -12,6 +13,7 @@ from respkv.commands.arguments import (
     parse_int64,
     wrapped_int64,
 )
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.strings import STRING_BYTES_MAX
 from respkv.commands.table import DENYOOM, EXPANDS, FAST, READONLY, WRITE, Argv, command
@@ -69,9 +71,10 @@ def bitcount(keyspace: Keyspace, argv: Argv) -> int:
         return 0
     if len(argv) == 2:
         return _count(value, 0, len(value) * 8 - 1)
-    if len(argv) not in (4, 5):
+    if len(argv) > 5 or (len(argv) == 3 and not accepts_newer_option(keyspace)):
         raise BadSyntax
-    start, end = parse_int64(argv[2]), parse_int64(argv[3])
+    start = parse_int64(argv[2])
+    end = parse_int64(argv[3]) if len(argv) > 3 else -1
     if start < 0 and end < 0 and start > end:
         return 0
     in_bits = len(argv) == 5 and _parse_unit(argv[4])
@@ -174,14 +177,22 @@ def _find(value: StringValue, bit: int, first: int, last: int) -> int:
 # BITOP
 
 _COMPLEMENTS: Final = bytes(range(255, -1, -1))
+_FIRST_AGAINST_OTHERS: Final = (b"DIFF", b"DIFF1", b"ANDOR")
+_NEWER_OPERATIONS: Final = (*_FIRST_AGAINST_OTHERS, b"ONE")
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="bitmap",
          specs=(KeySpec("OW update", (2, 2, 1)), KeySpec("RO access", (3, -1, 1))))  # fmt: skip
 def bitop(keyspace: Keyspace, argv: Argv) -> int:
     operation, key = argv[1].upper(), argv[2]
-    if operation not in (b"AND", b"OR", b"XOR", b"NOT"):
+    if operation not in (b"AND", b"OR", b"XOR", b"NOT") and not (
+        operation in _NEWER_OPERATIONS and accepts_newer_option(keyspace)
+    ):
         raise BadSyntax
+    if operation in _FIRST_AGAINST_OTHERS and len(argv) < 5:
+        raise CommandError(
+            b"ERR BITOP %b must be called with at least two source keys." % operation
+        )
     if operation == b"NOT" and len(argv) != 4:
         raise CommandError(b"ERR BITOP NOT must be called with a single source key.")
     sources = [lookup_string(keyspace, source) or b"" for source in argv[3:]]
@@ -241,6 +252,9 @@ def _combine_blocks(operation: bytes, blocks: list[Block]) -> bytes:
     stored = [block for block in blocks if block is not ZERO_BLOCK]
     if not stored or (operation == b"AND" and len(stored) < len(blocks)):
         return ZERO_BLOCK
+    if operation in _NEWER_OPERATIONS:
+        numbers = (0 if each is ZERO_BLOCK else int.from_bytes(each, "little") for each in blocks)
+        return _select_bits(operation, numbers).to_bytes(len(stored[0]), "little")
     if len(stored) == 1:
         return bytes(stored[0])
     combined = int.from_bytes(stored[0], "little")
@@ -253,6 +267,20 @@ def _combine_blocks(operation: bytes, blocks: list[Block]) -> bytes:
         else:
             combined ^= other
     return combined.to_bytes(len(stored[0]), "little")
+
+
+def _select_bits(operation: bytes, numbers: Iterator[int]) -> int:
+    """Apply DIFF, DIFF1, ANDOR or ONE to blocks that are given as integers."""
+    first = next(numbers)
+    others = repeated = 0
+    for number in numbers:
+        repeated |= others & number
+        others |= number
+    if operation == b"ONE":
+        return (first ^ others) & ~repeated
+    if operation == b"ANDOR":
+        return first & others
+    return first & ~others if operation == b"DIFF" else others & ~first
 
 
 # BITFIELD: big-endian integers of any width, at any bit offset.

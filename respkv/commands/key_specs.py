@@ -57,7 +57,7 @@ class KeySpec:
                 return []
         if self.counted:
             number = argv[first] if first < count else b""
-            if not number.isdigit() or len(number) > 9 or first + int(number) >= count:
+            if not number.isdigit() or len(number) > 9 or first + int(number) * step >= count:
                 return []
             return list(range(first + 1, first + 1 + int(number) * step, step))
         if self.keyword and last >= 0:

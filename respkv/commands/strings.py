@@ -11,6 +11,8 @@ from respkv.commands.arguments import (
     parse_int64,
 )
 from respkv.commands.common import long_double
+from respkv.commands.common.conditions import COMPARISONS, satisfies
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import (
     BadSyntax,
@@ -50,23 +52,30 @@ def set_(keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.notify(STRING, b"set", key)
         return OK
     options = StringOptions()
-    options.parse(argv, 3, for_set=True)
+    options.parse(keyspace, argv, 3, for_set=True)
     deadline_ms = options.deadline_ms(keyspace, b"set")
     reply: Reply = None
     if options.get:
         reply = get(keyspace, argv)
-    if options.condition and (keyspace.lookup(key) is None) == (options.condition == b"XX"):
+    if options.condition and not options.allows(keyspace, key):
         return reply
+    store_string(keyspace, key, value, deadline_ms, options.keepttl)
+    return reply if options.get else OK
+
+
+def store_string(
+    keyspace: Keyspace, key: bytes, value: bytes, deadline_ms: int | None, keepttl: bool
+) -> None:
+    """Store a string with a new deadline, its old one or none, and notify as SET does."""
     if deadline_ms is not None and deadline_ms < keyspace.now_ms:
         keyspace.delete(key)  # already expired: Redis stores it, but no client can read it
-    elif options.keepttl and keyspace.contains(key):
+    elif keepttl and keyspace.contains(key):
         keyspace.set(key, value, keeps_deadline=True)
     else:
         keyspace.store(keyspace.db_index, key, value, deadline_ms)
     keyspace.notify(STRING, b"set", key)
     if deadline_ms is not None:
         keyspace.notify(GENERIC, b"expire", key)
-    return reply if options.get else OK
 
 
 @command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="OW insert")
@@ -99,7 +108,7 @@ def _set_expiring(keyspace: Keyspace, argv: Argv, deadline_ms: int) -> str:
 def getex(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[1]
     options = StringOptions()
-    options.parse(argv, 2, for_set=False)
+    options.parse(keyspace, argv, 2, for_set=False)
     value = get(keyspace, argv)
     if value is None:
         return None
@@ -316,7 +325,7 @@ def _lcs_masks(one: bytes, other: bytes) -> dict[int, int]:
 # Options of SET and GETEX (Redis' parseExtendedStringArgumentsOrReply)
 
 # Option -> (unit in milliseconds, whether the time is relative to now).
-_TIMES: Final = {
+TIME_OPTIONS: Final = {
     b"EX": (1000, True),
     b"PX": (1, True),
     b"EXAT": (1000, False),
@@ -327,10 +336,11 @@ _UPPER_CASE: Final = {word: word.upper() for word in b"EX PX NX XX ex px nx xx".
 
 
 class StringOptions:
-    """The parsed options of SET or GETEX."""
+    """The parsed options of SET, MSETEX or GETEX."""
 
     def __init__(self) -> None:
-        self.condition = b""  # NX or XX
+        self.condition = b""  # NX, XX, or one of COMPARISONS
+        self.operand: bytes | None = None  # of a comparison
         self.get = False
         self.keepttl = False
         self.persist = False
@@ -345,10 +355,16 @@ class StringOptions:
         """
         if not self.time_option:
             return None
-        unit_ms, relative = _TIMES[self.time_option]
+        unit_ms, relative = TIME_OPTIONS[self.time_option]
         return parse_deadline(keyspace, self._raw_time, unit_ms, relative, command_name)
 
-    def parse(self, argv: list[bytes], first: int, for_set: bool) -> None:
+    def allows(self, keyspace: Keyspace, key: bytes) -> bool:
+        """Return whether a key meets the condition, which must be set."""
+        if self.operand is not None:
+            return satisfies(lookup_string(keyspace, key), self.condition, self.operand)
+        return (keyspace.lookup(key) is None) == (self.condition == b"NX")
+
+    def parse(self, keyspace: Keyspace, argv: list[bytes], first: int, for_set: bool) -> None:
         """Parse argv[first:] as the options of SET if `for_set`, else as those of GETEX.
 
         Raises:
@@ -358,7 +374,7 @@ class StringOptions:
         while position < len(argv):
             option = _UPPER_CASE.get(argv[position]) or argv[position].upper()
             position += 1
-            if option in _TIMES:
+            if option in TIME_OPTIONS:
                 if (
                     (self.time_option and self.time_option != option)
                     or self.keepttl
@@ -370,7 +386,11 @@ class StringOptions:
                 self._raw_time = argv[position]
                 position += 1
             elif not (self._parse_set_option(option) if for_set else self._parse_persist(option)):
-                raise BadSyntax
+                may_compare = for_set and not self.condition and position < len(argv)
+                if not (may_compare and option in COMPARISONS and accepts_newer_option(keyspace)):
+                    raise BadSyntax
+                self.condition, self.operand = option, argv[position]
+                position += 1
 
     def _parse_set_option(self, option: bytes) -> bool:
         if option == b"GET":

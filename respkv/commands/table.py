@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from respkv.commands.key_specs import KeySpec, positions
+from respkv.commands.unsupported import explained
 from respkv.errors import CommandError, WrongArity, quoted
 from respkv.wire.reply import Reply
 from respkv.wire.scan import intern_name
@@ -91,6 +92,7 @@ class Command:
         tips: tuple[str, ...],
         in_transaction: Handler | None = None,
         since: int = 0,
+        former_arity: int = 0,
     ) -> None:
         self.name: bytes = name.encode()  # upper case; "OBJECT|FREQ" for a subcommand
         self.display_name: str = name.lower()
@@ -110,6 +112,7 @@ class Command:
         self.in_transaction: Handler | None = in_transaction  # None: EXEC runs the handler
         self.is_subcommand = "|" in name
         self.since = since
+        self.former_arity = former_arity
 
     def with_handler(self, handler: Handler) -> "Command":
         """Return a copy of this command with another handler."""
@@ -124,9 +127,14 @@ class Command:
             self.tips,
             self.in_transaction,
             self.since,
+            self.former_arity,
         )
         other.display_name = self.display_name
         return other
+
+    def needs_upgrade(self, argument_count: int, semantics: int) -> bool:
+        """Return whether a node that knows only `semantics` would not resolve such a call."""
+        return self.since > semantics and argument_count != self.former_arity
 
     def accepts(self, argument_count: int) -> bool:
         """Check an argument count against the arity; a negative arity is a minimum."""
@@ -190,9 +198,9 @@ def resolve_subcommand(container: Command, argv: Argv) -> Command:
     """
     command = container.subcommands.get(argv[1].upper())
     if command is None:
-        raise CommandError(
-            b"ERR unknown subcommand '%b'. Try %b HELP." % (quoted(argv[1][:128]), container.name)
-        )
+        name = argv[1][:128]
+        error = b"ERR unknown subcommand '%b'. Try %b HELP." % (quoted(name), container.name)
+        raise CommandError(explained(error, container.name + b"|" + name))
     return command
 
 
@@ -213,9 +221,9 @@ def unknown_command(argv: Argv) -> CommandError:
         if len(shown) >= 128:
             break
         shown += b"'%b' " % quoted(argument[: 128 - len(shown)])
-    return CommandError(
-        b"ERR unknown command '%b', with args beginning with: %b" % (quoted(argv[0][:128]), shown)
-    )
+    name = argv[0][:128]
+    error = b"ERR unknown command '%b', with args beginning with: %b" % (quoted(name), shown)
+    return CommandError(explained(error, name))
 
 
 def acl_categories(flags: int, group: str, explicit: tuple[str, ...]) -> tuple[str, ...]:
@@ -249,6 +257,7 @@ def command(
     tips: tuple[str, ...] = (),
     in_transaction: Handler | None = None,
     since: int = 0,
+    former_arity: int = 0,
 ) -> Callable[[HandlerT], HandlerT]:
     """Declare the decorated function as the handler of a command.
 
@@ -264,6 +273,7 @@ def command(
             removes an implied one.
         in_transaction: for a CONNECTION command, the handler that EXEC runs instead.
         since: the semantics that introduced the command, which is refused until they are in use.
+        former_arity: if `since` only added arguments, the argument count that was valid before.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)
@@ -281,6 +291,7 @@ def command(
             tips,
             in_transaction,
             since,
+            former_arity,
         )
         add(declared)
         return handler

@@ -27,7 +27,7 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
-from respkv.errors import CommandError, CrossSlot, HugeCommand, InvalidDatabase
+from respkv.errors import CommandError, CrossSlot, HugeCommand, InvalidDatabase, NeedsUpgrade
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import permissions_in
 from respkv.wire.reply import OK, Reply
@@ -130,6 +130,8 @@ class Caller:
             return self._call_checked(argv)
         if not command.accepts(len(argv)):
             raise CommandError(WRONG_ARITY)
+        if command.since:
+            self._check_semantics(command, argv)
         if self._slot is not None:
             self._check_slot(command, argv)
         if self._on_read is not None and command.flags & READONLY:
@@ -147,6 +149,7 @@ class Caller:
         keyspace = self._keyspace
         if self._permissions is not None:
             self._check_permissions(self._permissions, command, argv)
+        self._check_semantics(command, argv)
         if flags & MAY_REPLICATE and self._read_only:
             raise CommandError(READ_ONLY)
         local = _LOCAL.get(command.name)
@@ -185,6 +188,10 @@ class Caller:
         if refuses_huge and is_long(reply):  # the entire reply would become a Lua table
             raise HugeCommand
         return reply
+
+    def _check_semantics(self, command: Command, argv: Argv) -> None:
+        if command.needs_upgrade(len(argv), self._keyspace.limits.semantics):
+            raise NeedsUpgrade
 
     def _check_permissions(self, user: User, command: Command, argv: Argv) -> None:
         if user.prepared.surely_allows(command, argv):

@@ -100,7 +100,10 @@ BY_NAME: Final = {
     "radius": Words("200 1000 50000", "0 -1 x nan"),
     "width": Words("400 1000", "-1 x"),
     "height": Words("400 1000", "-1 x"),
-    "operation": Words("AND OR XOR NOT", "x"),
+    "comparison": Words("value 12 1 5 a"),
+    "digest": Words("87d57e269b9df0f0 7ECD2E572C949F74"),  # of "value" and "12"
+    "lowerbound": Words("0 -5 12", "x 1.5 -inf 9223372036854775807"),
+    "upperbound": Words("13 20 100", "x 2.5 inf -9223372036854775808"),
     "subcommand": Words("GETREG DECODE ENCODING TODENSE", "x"),
     "timeout": Words("0.001", "-1 x"),
     "milliseconds": Words("99999999 9999999", "-5 0 x 9223372036854775807"),

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
 from respkv.entry import SEMANTICS, Entry
-from respkv.errors import CommandError, ScriptTooSlow
+from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.types.encoding_limits import Limits
@@ -224,6 +224,8 @@ class Ours:
                 self._db = int(argv[1])
                 return encode("OK", resp)
             command = resolve(argv)
+            if command.needs_upgrade(len(argv), self.semantics):
+                raise NeedsUpgrade
         except CommandError as error:
             return encode(error, resp)
         self._begin()
@@ -305,6 +307,7 @@ class Ours:
         self._index += 1
         now_ms = self._now_ms or int(time.time() * 1000)
         self.keyspace.begin_entry(1, self._index, now_ms, self.semantics)
+        self.keyspace.limits.semantics = self.semantics
         self.keyspace.position = 1  # as on the follower, whose entry begins with a SELECT
         self.keyspace.select(self._db)
 

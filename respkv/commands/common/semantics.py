@@ -20,11 +20,17 @@ NEWER_COMMANDS_SEMANTICS: Final = 5
 def accepts_newer_option(keyspace: Keyspace) -> bool:
     """Return whether a handler may act on an option that Redis 7.0 does not have.
 
-    Released logs hold calls that failed because of such an option. They must fail on replay too.
+    Released logs hold calls that failed because of such an option, and they must fail on replay
+    too. Call this exactly where the old error arose, since a lookup before it may remove an expired
+    key. If it returns False, raise that old error: a script in a log of 0.1.0 may store its text.
 
     Raises:
         NeedsUpgrade: the option is not enabled yet.
     """
-    if keyspace.applying and keyspace.semantics < NEWER_COMMANDS_SEMANTICS:
+    if keyspace.limits.in_legacy_script:
+        return False
+    # A read goes by the cluster's number: the last entry of a quiet partition may be much older.
+    semantics = keyspace.semantics if keyspace.applying else keyspace.limits.semantics
+    if semantics < NEWER_COMMANDS_SEMANTICS:
         raise NeedsUpgrade
     return True

@@ -9,9 +9,10 @@ TEXTS: Final = {
         "Return how many bits are 1 in a string, or in a range of it",
         since="2.6.0",
         complexity="O(N) for a range of N bytes",
-        syntax="key [index(start:integer end:integer [index_unit(BYTE | BIT)@7.0.0])]",
+        syntax="key [index(start:integer [end_index(end:integer [index_unit(BYTE | BIT)@7.0.0])])]",
         history=(
             ("7.0.0", "The range can be given in bits (`BIT`) as well as in bytes (`BYTE`)."),
+            ("8.0.0", "Without `end`, the range extends to the last byte."),
         ),
     ),
     "BITFIELD": Text(
@@ -31,10 +32,11 @@ TEXTS: Final = {
         syntax="key [GET encoding_offset(encoding offset:integer)...!]",
     ),
     "BITOP": Text(
-        "Store the AND, OR or XOR of strings, or the NOT of one string, in a key",
+        "Combine strings bit by bit, and store the result in a key",
         since="2.6.0",
         complexity="O(K*N) for K source keys, the longest of N bytes",
-        syntax="operation destkey:key key#1...",
+        syntax="operation(AND | OR | XOR | NOT | DIFF@8.2.0 | DIFF1@8.2.0 | ANDOR@8.2.0 | "
+        "ONE@8.2.0) destkey:key key#1...",
     ),
     "BITPOS": Text(
         "Return the offset of the first 0 or the first 1 in a string, or in a range of it",

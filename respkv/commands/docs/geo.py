@@ -9,6 +9,9 @@ _SEARCH: Final = (
     "O(R log R) more to sort or store R results"
 )
 _ANY: Final = "`COUNT ... ANY` stops at the first matches instead of finding the nearest."
+_POLYGON: Final = (
+    "polygon(BYPOLYGON num-vertices:integer vertices(longitude:double latitude:double)...)@9.0.0"
+)
 _UNITS: Final = "Units are case-insensitive."
 
 TEXTS: Final = {
@@ -80,13 +83,14 @@ TEXTS: Final = {
         deprecated=("6.2.0", "`GEOSEARCH ... BYRADIUS`"),
     ),
     "GEOSEARCH": Text(
-        "Return the members in a circle or rectangle around a coordinate or a member",
+        "Return the members in a polygon, or in a circle or rectangle around a point",
         since="6.2.0",
         complexity=_SEARCH,
         syntax="key from(FROMMEMBER member | "
         "FROMLONLAT longitude_latitude(longitude:double latitude:double)) "
         "by(circle(BYRADIUS radius:double unit(M | KM | FT | MI)) | "
-        "box(BYBOX width:double height:double unit(M | KM | FT | MI))) [order(ASC | DESC)] "
+        "box(BYBOX width:double height:double unit(M | KM | FT | MI)) | "
+        f"{_POLYGON}) [order(ASC | DESC)] "
         "[count(COUNT count:integer [ANY])] [WITHCOORD] [WITHDIST] [WITHHASH]",
         history=(("7.0.0", _UNITS),),
     ),
@@ -97,7 +101,8 @@ TEXTS: Final = {
         syntax="destination:key source:key#1 from(FROMMEMBER member | "
         "FROMLONLAT longitude_latitude(longitude:double latitude:double)) "
         "by(circle(BYRADIUS radius:double unit(M | KM | FT | MI)) | "
-        "box(BYBOX width:double height:double unit(M | KM | FT | MI))) [order(ASC | DESC)] "
+        "box(BYBOX width:double height:double unit(M | KM | FT | MI)) | "
+        f"{_POLYGON}) [order(ASC | DESC)] "
         "[count(COUNT count:integer [ANY])] [STOREDIST]",
         history=(("7.0.0", _UNITS),),
     ),

@@ -89,7 +89,7 @@ TEXTS: Final = {
         since="6.2.0",
         complexity=_INTERSECTION,
         syntax="numkeys:integer key... [WEIGHTS weight:integer...] "
-        "[AGGREGATE aggregate(SUM | MIN | MAX)] [WITHSCORES]",
+        "[AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]",
     ),
     "ZINTERCARD": Text(
         "Count the members that all of the sorted sets have in common, up to an optional limit",
@@ -102,7 +102,7 @@ TEXTS: Final = {
         since="2.0.0",
         complexity=_INTERSECTION,
         syntax="destination:key numkeys:integer key#1... [WEIGHTS weight:integer...] "
-        "[AGGREGATE aggregate(SUM | MIN | MAX)]",
+        "[AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]",
     ),
     "ZLEXCOUNT": Text(
         "Count the members between two bounds in byte order; all scores should be equal",
@@ -181,7 +181,7 @@ TEXTS: Final = {
         "Return a member's position, counting from 0 at the lowest score",
         since="2.0.0",
         complexity=_SEARCH,
-        syntax="key member",
+        syntax="key member [WITHSCORE@7.2.0]",
     ),
     "ZREM": Text(
         "Delete members from a sorted set and return how many of them existed",
@@ -235,7 +235,7 @@ TEXTS: Final = {
         "Return a member's position, counting from 0 at the highest score",
         since="2.0.0",
         complexity=_SEARCH,
-        syntax="key member",
+        syntax="key member [WITHSCORE@7.2.0]",
     ),
     "ZSCAN": Text(
         "Return the next batch of a sorted set's members and scores, and the cursor to continue "
@@ -254,13 +254,13 @@ TEXTS: Final = {
         since="6.2.0",
         complexity=_UNION,
         syntax="numkeys:integer key... [WEIGHTS weight:integer...] "
-        "[AGGREGATE aggregate(SUM | MIN | MAX)] [WITHSCORES]",
+        "[AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]",
     ),
     "ZUNIONSTORE": Text(
         "Write the result of ZUNION to a key and return its size",
         since="2.0.0",
         complexity=_UNION,
         syntax="destination:key numkeys:integer key#1... [WEIGHTS weight:integer...] "
-        "[AGGREGATE aggregate(SUM | MIN | MAX)]",
+        "[AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]",
     ),
 }

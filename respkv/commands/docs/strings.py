@@ -7,6 +7,10 @@ from respkv.commands.docs.text import Text
 _IN_PLACE: Final = (
     "Amortized O(M) for M bytes written; the first in-place write copies a string of up to 1 MiB"
 )
+_EXPIRATIONS: Final = (
+    "EX seconds:integer | PX milliseconds:integer | EXAT unix-time-seconds:unix-time | "
+    "PXAT unix-time-milliseconds:unix-time"
+)
 
 TEXTS: Final = {
     "APPEND": Text(
@@ -24,6 +28,24 @@ TEXTS: Final = {
         "Subtract an integer from an integer string, which counts as 0 if missing",
         since="1.0.0",
         syntax="key decrement:integer",
+    ),
+    "DELEX": Text(
+        "Delete a key, optionally depending on its string's value or digest",
+        since="8.4.0",
+        complexity="O(N) for N bytes compared",
+        syntax="key [condition(IFEQ comparison | IFNE comparison | IFDEQ digest | IFDNE digest)]",
+    ),
+    "DELIFEQ": Text(
+        "Delete a string only if it still has the given value, as when releasing a lock",
+        since="9.0.0",
+        complexity="O(N) for N bytes compared",
+        syntax="key comparison",
+    ),
+    "DIGEST": Text(
+        "Hash a string with XXH3, for the conditions IFDEQ and IFDNE",
+        since="8.4.0",
+        complexity="O(N) for N bytes",
+        syntax="key",
     ),
     "GET": Text(
         "Read a string, or return null if the key is missing",
@@ -69,6 +91,12 @@ TEXTS: Final = {
         since="2.6.0",
         syntax="key increment:double",
     ),
+    "INCREX": Text(
+        "Add to a counter within bounds, set its expiry time, and return the value and the change",
+        since="8.8.0",
+        syntax="key [increment(BYFLOAT float:double | BYINT integer:integer)] [SATURATE] "
+        f"[LBOUND lowerbound] [UBOUND upperbound] [expiration({_EXPIRATIONS} | PERSIST)] [ENX]",
+    ),
     "LCS": Text(
         "Compute the longest common subsequence of two strings, its length or its positions",
         since="7.0.0",
@@ -87,6 +115,13 @@ TEXTS: Final = {
         complexity="O(N) for N keys",
         syntax="key_value(key value)...",
     ),
+    "MSETEX": Text(
+        "Write several strings with one expiry time, optionally only if all or none of them exist",
+        since="9.1.0",
+        complexity="O(N) for N keys",
+        syntax="numkeys:integer data(key value)... [condition(NX | XX)] "
+        f"[expiration({_EXPIRATIONS} | KEEPTTL)]",
+    ),
     "MSETNX": Text(
         "Write several strings atomically, or nothing if any of the keys exists",
         since="1.0.1",
@@ -101,7 +136,8 @@ TEXTS: Final = {
     "SET": Text(
         "Write a string over any previous value, optionally with a condition or an expiry time",
         since="1.0.0",
-        syntax="key value [condition(NX | XX)@2.6.12] [GET@6.2.0] "
+        syntax="key value [condition(NX | XX | IFEQ comparison@8.1.0 | IFNE comparison@8.4.0 | "
+        "IFDEQ digest@8.4.0 | IFDNE digest@8.4.0)@2.6.12] [GET@6.2.0] "
         "[expiration(EX seconds:integer@2.6.12 | PX milliseconds:integer@2.6.12 | "
         "EXAT unix-time-seconds:unix-time@6.2.0 | PXAT unix-time-milliseconds:unix-time@6.2.0 | "
         "KEEPTTL@6.0.0)]",

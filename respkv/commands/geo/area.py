@@ -77,22 +77,33 @@ class Area:
         low_latitude, high_latitude = self.latitude - north, self.latitude + north
         narrow = low_latitude if self.latitude < 0 else high_latitude
         east = self.reach_east_m / EARTH_RADIUS_M / _cos(narrow * RADIAN) / RADIAN
-        low_longitude, high_longitude = self.longitude - east, self.longitude + east
-        steps = steps_for(self.reach_m, self.latitude)
-        cells = Neighborhood(self.longitude, self.latitude, steps)
-        if steps > 1 and not (
-            cells.north_max >= high_latitude
-            and cells.south_min <= low_latitude
-            and cells.east_max >= high_longitude
-            and cells.west_min <= low_longitude
-        ):
-            cells = Neighborhood(self.longitude, self.latitude, steps - 1)
-        return cells.score_ranges(
-            not cells.north_edge > high_latitude,
-            not cells.south_edge < low_latitude,
-            not cells.east_edge > high_longitude,
-            not cells.west_edge < low_longitude,
-        )
+        longitudes = self.longitude - east, self.longitude + east
+        center = self.longitude, self.latitude
+        return covering_ranges(center, self.reach_m, longitudes, (low_latitude, high_latitude))
+
+
+def covering_ranges(
+    center: Point, reach_m: float, longitudes: tuple[float, float], latitudes: tuple[float, float]
+) -> list[tuple[int, int]]:
+    """Return the score ranges of the cells around `center` that overlap a bounding box."""
+    longitude, latitude = center
+    low_longitude, high_longitude = longitudes
+    low_latitude, high_latitude = latitudes
+    steps = steps_for(reach_m, latitude)
+    cells = Neighborhood(longitude, latitude, steps)
+    if steps > 1 and not (
+        cells.north_max >= high_latitude
+        and cells.south_min <= low_latitude
+        and cells.east_max >= high_longitude
+        and cells.west_min <= low_longitude
+    ):
+        cells = Neighborhood(longitude, latitude, steps - 1)
+    return cells.score_ranges(
+        not cells.north_edge > high_latitude,
+        not cells.south_edge < low_latitude,
+        not cells.east_edge > high_longitude,
+        not cells.west_edge < low_longitude,
+    )
 
 
 class Neighborhood:

@@ -6,12 +6,14 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, Final
 
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import INT32_MAX, INT32_MIN, int64_or_none, parse_int64
 from respkv.commands.common.effects import run_logged
 from respkv.commands.common.scores import parse_score
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
+from respkv.commands.geo.polygon import Polygon
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -25,6 +27,7 @@ ASCENDING: Final = 1
 DESCENDING: Final = 2
 LONG_CANDIDATES: Final = 2_000  # fewer take only a few milliseconds
 STEP_CANDIDATES: Final = 200
+EDGES_PER_DISTANCE: Final = 10  # testing this many takes about as long as computing a distance
 STEP_SORTED: Final = 5_000
 
 Candidates = tuple[Sequence[float], list[bytes]]  # scores and members
@@ -43,6 +46,7 @@ class Search:
         self.is_box: bool = False
         self.width: float = -1.0  # -1: not given
         self.height: float = 0.0
+        self.vertices: list[Point] = []  # of a polygon, which has neither a center nor a size
         self.unit_m: float = 1.0
         self.with_distance: bool = False
         self.with_hash: bool = False
@@ -85,6 +89,20 @@ class Search:
         self.unit_m = parse_unit(self.argv[at + 2])
         self.width, self.height, self.is_box = width, height, True
 
+    def _read_polygon(self, at: int) -> int:
+        """Parse a count and that many vertices at argv[at]; return the position after them."""
+        if self.has_center or self.width >= 0:
+            raise BadSyntax
+        count = int64_or_none(self.argv[at])
+        if count is None or not INT32_MIN <= count <= INT32_MAX:
+            raise CommandError(b"ERR invalid number of vertices")
+        end = at + 1 + 2 * count
+        if count < 3 or end > len(self.argv):
+            raise CommandError(b"ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
+        words = self.argv[at + 1 : end]
+        self.vertices = list(map(parse_point, words[::2], words[1::2]))
+        return end
+
     def read_options(self, at: int, may_store: bool) -> None:
         """Parse the options of GEORADIUS, starting at argv[at]."""
         while at < len(self.argv):
@@ -97,7 +115,7 @@ class Search:
                 at = self._read_option(at, name)
         self._check_options(b"STORE option in GEORADIUS")
 
-    def read_clauses(self, at: int, may_store: bool) -> None:
+    def read_clauses(self, keyspace: Keyspace, at: int, may_store: bool) -> None:
         """Parse the clauses and options of GEOSEARCH, starting at argv[at]."""
         by_member = by_point = False
         while at < len(self.argv):
@@ -106,6 +124,10 @@ class Search:
             if name == b"STOREDIST" and may_store:
                 self.store_distances = True
                 at += 1
+            elif name == b"BYPOLYGON" and left >= 2 and accepts_newer_option(keyspace):
+                at = self._read_polygon(at + 1)
+            elif self.vertices:
+                at = self._read_option(at, name)
             elif name == b"FROMMEMBER" and left >= 1 and not by_point:
                 self.read_member(at + 1)
                 by_member = True
@@ -132,14 +154,18 @@ class Search:
         """
         if self.count and not self.order and not self.any:
             self.order = ASCENDING
-        area = Area(self.center, self.is_box, self.width, self.height, self.unit_m)
+        area = (
+            Polygon(self.vertices)
+            if self.vertices
+            else Area(self.center, self.is_box, self.width, self.height, self.unit_m)
+        )
         ranges = [] if self.zset is None else _candidates(self.zset, area)
         if self.target is None:
             held: list[list[Any]] = [members for _, members in ranges]
             steps = self._replies(area, ranges, held)
-            is_long = sum(map(len, held)) >= LONG_CANDIDATES
+            is_long = sum(map(len, held)) * self._candidate_cost() >= LONG_CANDIDATES
             return SteppedReply(steps, held) if is_long else finish(steps)
-        is_huge = sum([len(members) for _, members in ranges]) > LONG_ITEMS
+        is_huge = sum([len(members) for _, members in ranges]) * self._candidate_cost() > LONG_ITEMS
         if is_huge and keyspace.limits.refuses_huge and keyspace.effects is not None:
             raise HugeCommand
         found = finish(self._find(area, ranges, []))
@@ -149,6 +175,10 @@ class Search:
             scores = [score for _, _, score in found]
         self._store(keyspace, self.target, [member for _, member, _ in found], scores)
         return len(found)
+
+    def _candidate_cost(self) -> int:
+        """Return the work to test one candidate, relative to that for a circle."""
+        return 1 + len(self.vertices) // EDGES_PER_DISTANCE
 
     @staticmethod
     def _store(keyspace: Keyspace, key: bytes, members: list[bytes], scores: list[float]) -> None:
@@ -192,11 +222,11 @@ class Search:
                 % store_name
             )
         name = quoted(self.argv[0])
-        if not self.has_center:
+        if not self.has_center and not self.vertices:
             raise CommandError(
                 b"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name
             )
-        if self.width < 0:
+        if self.width < 0 and not self.vertices:
             raise CommandError(
                 b"ERR exactly one of BYRADIUS and BYBOX can be specified for " + name
             )
@@ -204,7 +234,7 @@ class Search:
             raise CommandError(b"ERR the ANY argument requires COUNT argument")
 
     def _find(
-        self, area: Area, ranges: list[Candidates], held: list[list[Any]]
+        self, area: Area | Polygon, ranges: list[Candidates], held: list[list[Any]]
     ) -> Steps[list[Match]]:
         """Return the matches in the requested order, limited to COUNT."""
         found: list[Match] = []
@@ -231,19 +261,24 @@ class Search:
             yield 0
         return nearest
 
-    def _collect(self, area: Area, ranges: list[Candidates], found: list[Match]) -> Steps[None]:
+    def _collect(
+        self, area: Area | Polygon, ranges: list[Candidates], found: list[Match]
+    ) -> Steps[None]:
         """Append the candidates that lie in the area to `found`; with ANY, stop at COUNT."""
         limit = self.count if self.any else 0
+        step = max(1, STEP_CANDIDATES // self._candidate_cost())
         for scores, members in ranges:
-            for start in range(0, len(members), STEP_CANDIDATES):
-                end = start + STEP_CANDIDATES
+            for start in range(0, len(members), step):
+                end = start + step
                 found += area.matches(scores[start:end], members[start:end])
                 if 0 < limit <= len(found):
                     del found[limit:]
                     return
                 yield 0
 
-    def _replies(self, area: Area, ranges: list[Candidates], held: list[list[Any]]) -> Steps[Reply]:
+    def _replies(
+        self, area: Area | Polygon, ranges: list[Candidates], held: list[list[Any]]
+    ) -> Steps[Reply]:
         found = yield from self._find(area, ranges, held)
         replies: list[Reply] = []
         for start in range(0, len(found), STEP_CANDIDATES):
@@ -267,7 +302,7 @@ class Search:
         return parts
 
 
-def _candidates(zset: ZSet, area: Area) -> list[Candidates]:
+def _candidates(zset: ZSet, area: Area | Polygon) -> list[Candidates]:
     """Return the scores and members of each cell that covers the area."""
     order = zset.order
     found: list[Candidates] = []

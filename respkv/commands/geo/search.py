@@ -35,7 +35,7 @@ def georadiusbymember_ro(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-7, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
 def geosearch(keyspace: Keyspace, argv: Argv) -> Reply:
     search = Search(lookup_zset(keyspace, argv[1]), argv)
-    search.read_clauses(2, False)
+    search.read_clauses(keyspace, 2, False)
     return search.run(keyspace)
 
 
@@ -44,7 +44,7 @@ def geosearch(keyspace: Keyspace, argv: Argv) -> Reply:
 def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
     search = Search(lookup_zset(keyspace, argv[2]), argv)
     search.target = argv[1]
-    search.read_clauses(3, True)
+    search.read_clauses(keyspace, 3, True)
     return search.run(keyspace)
 
 

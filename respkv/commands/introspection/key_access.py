@@ -15,11 +15,13 @@ def accesses(command: Command, argv: Argv) -> list[tuple[int, str]]:
 
 
 def _access_of(spec: KeySpec, argv: Argv) -> str:
-    """Return a key spec's flags for this call; those of SET and BITFIELD depend on the options."""
+    """Return a key spec's flags for this call; `variable_flags` depend on the options."""
     if "variable_flags" not in spec.access:
         return spec.access
     if argv[0].upper() == b"BITFIELD":
         return "RO access" if _only_reads(argv) else "RW access update"
+    if argv[0].upper() == b"DELEX":
+        return "RW delete" if len(argv) == 4 else "RM delete"
     if any([option.upper() == b"GET" for option in argv[3:]]):
         return "RW access update"
     return "OW update"

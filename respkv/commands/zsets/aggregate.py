@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64, parse_natural
 from respkv.commands.common.scores import parse_score
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, NotAFloat, WrongType
 from respkv.keyspace.keyspace import Keyspace
@@ -42,7 +43,11 @@ class Operation:
         self.adds: bool = True
         self.with_scores: bool = False
         self.limit: int = 0
-        self._parse(argv, options)
+        self._ignores_scores = False  # AGGREGATE COUNT: a sum in which every score is 1
+        self._parse(keyspace, argv, options)
+        if self._ignores_scores:
+            for source in self.sources:
+                source.scores = None
 
     def union(self) -> dict[bytes, float]:
         """Return the union of all sources, as member -> aggregated score."""
@@ -142,7 +147,7 @@ class Operation:
         others = {id(source.members): source for source in self.sources[1:]}
         return [self.sources[0], *others.values()]
 
-    def _parse(self, argv: Argv, position: int) -> None:
+    def _parse(self, keyspace: Keyspace, argv: Argv, position: int) -> None:
         name = argv[0].upper()
         keys_count = len(self.sources)
         counts = name == b"ZINTERCARD"
@@ -157,11 +162,13 @@ class Operation:
                     source.weight = _parse_weight(argv[position])
             elif option == b"AGGREGATE" and accepts_weights and following:
                 position += 1
-                aggregate = AGGREGATES.get(argv[position].upper())
+                method = argv[position].upper()
+                self._ignores_scores = method == b"COUNT" and accepts_newer_option(keyspace)
+                aggregate = _sum if self._ignores_scores else AGGREGATES.get(method)
                 if aggregate is None:
                     raise BadSyntax
                 self.aggregate = aggregate
-                self.adds = argv[position].upper() == b"SUM"
+                self.adds = aggregate is _sum
             elif option == b"WITHSCORES" and replies:
                 self.with_scores = True
             elif option == b"LIMIT" and counts and following:

@@ -6,9 +6,9 @@ from typing import Final, cast
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
-from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
+from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
-from respkv.errors import BadSyntax, CommandError, WrongType
+from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.zset import PackedZSet, new_packed_zset
@@ -16,7 +16,7 @@ from respkv.keyspace.types.indexed_set import BULK
 from respkv.keyspace.types.zset import ZSet
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
 from respkv.wire.digits import short_number
-from respkv.wire.reply import Pairs, Reply, format_double
+from respkv.wire.reply import NULL_ARRAY, Pairs, Reply, format_double
 
 NX: Final = 1
 XX: Final = 2
@@ -86,20 +86,31 @@ def zlexcount(keyspace: Keyspace, argv: Argv) -> int:
     return _count(keyspace, argv[1], LexRange(argv[2], argv[3]))
 
 
-@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
-def zrank(keyspace: Keyspace, argv: Argv) -> int | None:
+@command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         since=NEWER_COMMANDS_SEMANTICS, former_arity=3)  # fmt: skip
+def zrank(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _rank(keyspace, argv, reverse=False)
+
+
+@command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         since=NEWER_COMMANDS_SEMANTICS, former_arity=3)  # fmt: skip
+def zrevrank(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _rank(keyspace, argv, reverse=True)
+
+
+def _rank(keyspace: Keyspace, argv: Argv, reverse: bool) -> Reply:
+    if len(argv) > 4:
+        raise WrongArity(argv[0].lower())
+    with_score = len(argv) == 4
+    if with_score and argv[3].upper() != b"WITHSCORE":
+        raise BadSyntax
     zset = lookup_zset(keyspace, argv[1])
     rank = -1 if zset is None else zset.rank(argv[2])
-    return None if rank < 0 else rank
-
-
-@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
-def zrevrank(keyspace: Keyspace, argv: Argv) -> int | None:
-    zset = lookup_zset(keyspace, argv[1])
-    if zset is None:
-        return None
-    rank = zset.rank(argv[2])
-    return None if rank < 0 else len(zset) - 1 - rank
+    if zset is None or rank < 0:
+        return NULL_ARRAY if with_score else None
+    if reverse:
+        rank = len(zset) - 1 - rank
+    return [rank, zset.score(argv[2])] if with_score else rank
 
 
 def lookup_zset(keyspace: Keyspace, key: bytes) -> ZSet | None:

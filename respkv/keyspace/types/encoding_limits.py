@@ -6,6 +6,8 @@ They do not affect respkv's own layout: they are node-local options, not replica
 from collections.abc import Callable
 from typing import Final
 
+from respkv.entry import SEMANTICS
+
 
 class Limits:
     """Redis' options of the same names; negative values and zero mean what they mean in Redis."""
@@ -18,6 +20,8 @@ class Limits:
         self.zset_max_listpack_value: int = 64
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
+        self.semantics: int = SEMANTICS  # those that the node's cluster uses
+        self.in_legacy_script: bool = False  # commands must reply as in release 0.1.0
 
     def configure(self, option: Callable[[str], int]) -> None:
         """Reload the limits from the configuration; `option` returns a directive's value."""

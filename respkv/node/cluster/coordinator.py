@@ -205,9 +205,10 @@ class ClusterCoordinator:
         self.node.runtime.send_messages = self.network.flush
         self._has_network = True
         self.version_gate = VersionGate(
-            self.membership, view, self.members, self.network, self._announce
+            self.membership, view, self.members, self.network, self._semantics_raised
         )
         partitions = self.partitions
+        partitions.use_semantics()
         self.consistency_check = ConsistencyChecker(
             own_number, partitions.groups, partitions.snapshot_managers, self._announce
         )
@@ -329,6 +330,10 @@ class ClusterCoordinator:
                 self.view.show(partition, self.view.preferred[partition])
             if partition not in self.partitions.replicas:
                 self.view.voters[partition] = voters[partition]
+
+    def _semantics_raised(self) -> None:
+        self.partitions.use_semantics()
+        self._announce()
 
     def _announce(self) -> None:
         """Announce the topology, member addresses, replica and snapshot states, and semantics.

@@ -35,14 +35,14 @@ class VersionGate:
         view: ClusterView,
         members: Callable[[], dict[int, Member]],
         network: PeerNetwork,
-        announce: Callable[[], None],
+        on_raised: Callable[[], None],
     ) -> None:
-        """`members` returns the current members; `announce` sends peers the active semantics."""
+        """`members` returns the current members; `on_raised` applies and announces a change."""
         self._membership = membership
         self._view = view
         self._members = members
         self._network = network
-        self._announce = announce
+        self._on_raised = on_raised
         view.semantics = membership.semantics
         network.use_semantics(view.semantics)
 
@@ -83,7 +83,7 @@ class VersionGate:
         self._view.semantics = semantics
         self._network.use_semantics(semantics)
         logger.info("the cluster now uses semantics %d", semantics)
-        self._announce()
+        self._on_raised()
 
     def _nodes(self) -> list[dict[str, Any]]:
         found = []

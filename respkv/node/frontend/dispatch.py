@@ -110,7 +110,7 @@ class Dispatcher(Session):
             or not self.authenticated
             or command.flags & NEVER_FAST
             or command.subcommands
-            or (command.since != 0 and command.since > node.semantics_in_use())
+            or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
             or not command.accepts(count)
             or (count > LONG_ITEMS and node.limits.refuses_huge)
             or self.is_resp2_subscriber
@@ -203,7 +203,7 @@ class Dispatcher(Session):
                     self.wait_with([argv])
                     return
                 node.users.check(self, command, argv)
-            if command.since > node.semantics_in_use() and not node.loading:
+            if command.needs_upgrade(len(argv), node.semantics_in_use()) and not node.loading:
                 raise NeedsUpgrade
             if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
                 raise HugeCommand

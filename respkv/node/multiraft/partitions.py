@@ -188,8 +188,8 @@ class Partitions:
         self._pace.tick()
         for beat in self.pairs.beats():
             self._send_pair(beat)
+        self.use_semantics()
         for partition, replica in self.groups.items():
-            self._update_semantics(replica)
             replica.tick()
             self.snapshot_managers[partition].tick()
         self.calls.tick()
@@ -213,6 +213,12 @@ class Partitions:
     def _retry_held(self) -> None:
         if self.router is not None:
             self.router.retry_held()
+
+    def use_semantics(self) -> None:
+        """Make commands and new entries follow the cluster's current semantics."""
+        self._node.limits.semantics = self.view.semantics
+        for replica in self.groups.values():
+            self._update_semantics(replica)
 
     def _update_semantics(self, replica: Replica) -> None:
         """Make a replica write its new entries with the cluster's current semantics."""

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.blocking import may_wait
+from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
@@ -20,6 +21,7 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
+from respkv.entry import DEFAULT_SEMANTICS
 from respkv.errors import CommandError, CrossSlot, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK, Reply, SteppedReply, frozen
@@ -28,6 +30,7 @@ NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
 NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
+UNKNOWN: Final = b"ERR Unknown Redis command called from script"
 _WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # words each option takes
 
 
@@ -39,13 +42,15 @@ def find(argv: Argv) -> Command:
     """
     command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
     if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
-        raise CommandError(b"ERR Unknown Redis command called from script")
+        raise CommandError(UNKNOWN)
     if command.subcommands and len(argv) > 1:
         subcommand = command.subcommands.get(argv[1].upper())
         if subcommand is None:
-            raise CommandError(b"ERR Unknown Redis command called from script")
+            raise CommandError(UNKNOWN)
         command = subcommand
-    if not command.accepts(len(argv)):
+    if command.name not in RELEASED_NAMES and not command.flags & INTERNAL:
+        raise CommandError(UNKNOWN)
+    if not command.accepts(len(argv)) or command.needs_upgrade(len(argv), DEFAULT_SEMANTICS):
         raise CommandError(b"ERR Wrong number of args calling Redis command from script")
     return command
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.encoding_limits import DEFAULT_LIMITS
+from respkv.keyspace.types.encoding_limits import Limits
 from respkv.scripts import shebang
 from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.legacy.calls import Calls, Outgrown
@@ -68,7 +68,8 @@ class Engine:
         """
         db, may_park, limits = keyspace.db_index, keyspace.may_block, keyspace.limits
         keyspace.may_block = False
-        keyspace.limits = DEFAULT_LIMITS
+        keyspace.limits = Limits()
+        keyspace.limits.in_legacy_script = True
         calls = Calls(caller, keyspace.rng().below(1 << 31))
         try:
             words, resp = self._run(script, keys, arguments, calls)
