@@ -11,7 +11,14 @@ from tests.manual.generated import ROOT
 DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
     "reference": {"openssl": "openssl"},
     "system": {"openssl": "openssl", "ip": "iproute2"},
-    "ecosystem": {"openssl": "openssl", "node": "nodejs", "npm": "npm", "chromium": "chromium"},
+    "ecosystem": {
+        "openssl": "openssl",
+        "node": "nodejs",
+        "npm": "npm",
+        "chromium": "chromium",
+        "nginx": "nginx",
+        "prometheus-redis-exporter": "prometheus-redis-exporter",
+    },
 }
 
 

@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.acl.user import DEFAULT
 from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.view import PORT_MAX, bus_port
 from respkv.commands.table import (
@@ -49,6 +50,20 @@ def answer(session: Connection, argv: Argv) -> Reply:
     host = session.peer.rpartition(":")[0]
     fields: Reply = cluster.bootstrapper.answer(argv, session.node.runtime.monotonic_ms(), host)
     return fields or OK
+
+
+@command(name="RESPKV.PROBE", arity=1, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
+         group="cluster")  # fmt: skip
+def probe(session: Connection, argv: Argv) -> Reply:
+    """Return, in the format of INFO, what the HTTP process must know even without any login."""
+    node = session.node
+    default = node.users.find(DEFAULT)
+    return (
+        f"not_ready:{node.readiness.reason(node.loading)}\r\n"
+        f"cluster_enabled:{node.in_cluster_mode:d}\r\n"
+        f"cluster_partitions:{1 if node.cluster is None else node.cluster.view.partitions}\r\n"
+        f"default_user_enabled:{default is not None and default.is_on:d}\r\n"
+    ).encode()
 
 
 @command(
