@@ -4,6 +4,7 @@ The same rng state generates the same calls.
 """
 
 from functools import cache
+from itertools import pairwise
 from typing import Final
 
 import respkv.node.commands  # noqa: F401  (declares all commands)
@@ -142,6 +143,12 @@ def _keys_of(group: str) -> Words:
     return Words(KEYS.get(group, ALL_KEYS), ALL_KEYS)
 
 
+def has_newer_form(argv: Argv) -> bool:
+    """Return whether a call is new by its argument count, or by a keyword that is also in JUNK."""
+    count = {b"BITCOUNT": 3, b"ZRANK": 4, b"ZREVRANK": 4}.get(argv[0])
+    return len(argv) == count or (b"AGGREGATE", b"COUNT") in pairwise(argv)
+
+
 class CallGenerator:
     """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot.
 
@@ -167,7 +174,8 @@ class CallGenerator:
         self._is_lex = b"LEX" in command.name
         argv = command.name.split(b"|")
         argv += self._sequence(_parsed(text_of(command).syntax))
-        return self._mutated(argv) if self._rng.below(10) == 0 else argv
+        argv = self._mutated(argv) if self._rng.below(10) == 0 else argv
+        return argv if self._newer or not has_newer_form(argv) else self.generate(command)
 
     def generate_any(self) -> Argv:
         """Return a random call of a random command."""

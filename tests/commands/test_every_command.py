@@ -4,6 +4,7 @@ Replies match redis-server's, an error leaves the digest unchanged (`Ours.call` 
 the end three replicas and redis-server hold the same data.
 """
 
+from itertools import pairwise
 from typing import Final
 
 import pytest
@@ -26,6 +27,8 @@ SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
 def is_deterministic(argv: Argv) -> bool:
     """Return whether the outcome in Redis depends on neither time nor hash order."""
     name, words = argv[0], {word.upper() for word in argv}
+    if name in (b"MSETEX", b"INCREX"):  # small numbers are their usual arguments
+        return not any(word in (b"EX", b"PX") and time in SOON for word, time in pairwise(argv))
     if name.endswith((b"EXPIRE", b"SETEX")) or {b"EX", b"PX", b"BLOCK", b"IDLE"} & words:
         return not SOON & words
     if name.startswith(b"SORT"):

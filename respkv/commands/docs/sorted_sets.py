@@ -242,7 +242,7 @@ TEXTS: Final = {
         "from",
         since="2.8.0",
         complexity="O(COUNT) per call; a small sorted set is returned in one call",
-        syntax="key cursor:integer [MATCH pattern] [COUNT count:integer]",
+        syntax="key cursor:integer [MATCH pattern] [COUNT count:integer] [NOSCORES@8.0.0]",
     ),
     "ZSCORE": Text(
         "Read one member's score",

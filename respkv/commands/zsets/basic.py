@@ -6,7 +6,11 @@ from typing import Final, cast
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
-from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
+from respkv.commands.common.semantics import (
+    BULK_REMOVAL_SEMANTICS,
+    NEWER_COMMANDS_SEMANTICS,
+    accepts_newer_option,
+)
 from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -318,7 +322,9 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     zset = lookup_zset(keyspace, argv[1])
     if zset is None:
         return [b"0", []]
-    options.parse(argv, 3)
+    options.parse(argv, 3, omission=b"NOSCORES")
+    if options.omits_values and not accepts_newer_option(keyspace):
+        raise BadSyntax
     if zset.encoding(keyspace.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
         return options.page_reply_with_values(0, members, list(scores), _listpack_score)

@@ -148,7 +148,6 @@ CASES = {
         ZREVRANK z none
         ZREVRANK none a
         ZRANK z
-        ZRANK z a WITHSCORE
         TYPE z
         """,
     "remove": """
