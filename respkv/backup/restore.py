@@ -28,6 +28,7 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.hash import has_only_expired_fields
 
 MARKER: Final = b"respkv:restore:unfinished"
 PROGRESS_KEYS: Final = 1_000
@@ -206,6 +207,9 @@ class Restore:
                 deadline_ms = deadlines.get(key)
                 if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
                     outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
+                elif has_only_expired_fields(value, self._now_ms - shift_ms):
+                    was_gone = has_only_expired_fields(value, self._cut.time_ms - offset_ms)
+                    outcome.expired += not was_gone
                 elif key != MARKER:
                     outcome.keys += 1
                     if not is_dry_run:

@@ -301,6 +301,13 @@ class Raft:
             self._followers.progress[for_follower].awaits = entry.index
         return entry
 
+    def broadcast_commit(self) -> None:
+        """Send the commit index to each follower once it has that entry, not with a heartbeat."""
+        if self.role == LEADER:
+            for peer, progress in self._followers.progress.items():
+                progress.awaits = max(progress.awaits, self.commit_index)
+                self._notify_commit(peer, progress)
+
     def void(self, index: int) -> None:
         """Append a VOID entry: no member may apply the entry at `index`."""
         if self.role == LEADER and not self.is_transferring:

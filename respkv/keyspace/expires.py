@@ -148,6 +148,25 @@ class Deadlines:
         bucket = self._buckets.get(window)
         return None if bucket is None else self._positions.keys[bucket.last]
 
+    def just_expired(self, now_ms: int, count: int) -> list[bytes]:
+        """Return at most `count` keys that have expired in the current window.
+
+        Only the `DUE_MAX` oldest deadlines are examined. With equal TTLs they pass first.
+        """
+        window = now_ms >> WINDOW_BITS
+        bucket = self._buckets.get(window)
+        found: list[bytes] = []
+        if bucket is None:
+            return found
+        position = bucket.last
+        for _ in range(min(bucket.count, DUE_MAX)):
+            if len(found) >= count:
+                break
+            position = self._records.get(RECORD_WORDS * position + AFTER)
+            if self.at(position) < now_ms:
+                found.append(self._positions.keys[position])
+        return found
+
     def buckets(self) -> int:
         """Return the number of buckets."""
         return len(self._buckets)

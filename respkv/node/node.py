@@ -525,6 +525,7 @@ class Node:
         for replica in self.replicas():
             keyspace = replica.keyspace
             keyspace.hits = keyspace.misses = keyspace.expired = keyspace.evicted = 0
+            keyspace.expired_fields = 0
         self.connections_received = 0
         self.input_bytes = 0
         self.output_bytes = 0

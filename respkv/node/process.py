@@ -528,7 +528,10 @@ class Process:
         ticks = collections_due = 0
         while True:
             due = time.monotonic() + TICK_SECONDS
-            await asyncio.sleep(TICK_SECONDS)
+            await asyncio.sleep(TICK_SECONDS / 2)
+            for replica in self.node.replicas():
+                replica.sweep()  # with ticks alone, an `expired` event could be over 100 ms late
+            await asyncio.sleep(due - time.monotonic())
             if self._cluster is not None and time.monotonic() - due > STALLED_SECONDS:
                 await self._cluster.drain()
             ticks += 1

@@ -11,7 +11,6 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from respkv.commands.table import Command
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import COMMANDS, FORWARDED, Entry
@@ -31,7 +30,6 @@ from respkv.replica.apply.speculative_run import Outcome
 from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
 from respkv.replica.client import Client
-from respkv.replica.core.base import internal_command
 from respkv.replica.core.execution import Executor
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.writes import WritePath
@@ -44,7 +42,6 @@ from respkv.scripts.preemption import Run
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
 POISON_ENTRY_SKIPPED: Final = b"ERR this command crashed every node that ran it, and was skipped"
-SWEEP_KEYS: Final = 500  # expired keys removed per entry: 1 to 2 ms to apply
 
 
 class Replica(WritePath):
@@ -83,8 +80,6 @@ class Replica(WritePath):
         self.hold_ms = 1_500  # how long commands wait while there is no leader
         self.busy_after_ms = 5_000  # clients get BUSY once a script has run this long; 0: never
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
-        self._sweep_serial = 0
-        self._sweep_command: Command = internal_command(b"RESPKV.SWEEP")
 
     # --- events ------------------------------------------------------------------------------
 
@@ -115,7 +110,7 @@ class Replica(WritePath):
         if self.poison.tick() or has_work or not self.is_settled:
             self.log_writer.touch(self)
         self._advance_log_clock()
-        self._sweep_if_due()
+        self.sweep()
         self._abandon_stale_proposals()
         self._blocked.tick(self)
         if self._forwarder is not None:
@@ -160,6 +155,10 @@ class Replica(WritePath):
             self._resume_backpressured()
         self.resolve_unproposed()
         self._compact_memory()
+        if self.keyspace.seen_expired:
+            self._expirer.remove_seen(self)
+        if self.forwards_writes and self.leading_term:
+            self._expirer.announce(self)
         has_waiting = self.proposals.has_unproposed or len(self.proposals.current.items) > 0
         if has_waiting and self._may_speculate() and not self.log_writer.syncing:
             self.log_writer.touch(self)
@@ -230,18 +229,15 @@ class Replica(WritePath):
         if self.raft.log.cached_bytes > share:
             self.raft.evict(share * 3 // 4)  # in bulk: each call shifts the rest of the list
 
-    def _sweep_if_due(self) -> None:
-        """Active expiry: as the leader, log RESPKV.SWEEP if a key is due and none is pending."""
-        if self.leading_term == 0 or not self.sweeps:
-            return
-        deadline_ms = self.keyspace.next_deadline_ms()
-        if (
-            deadline_ms is not None
-            and self._sweep_serial <= self.proposals.done_serial
-            and deadline_ms < self.log_clock.now_ms()
-        ):
-            self.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)
-            self._sweep_serial = self.proposals.current.serial
+    def sweep(self, is_continued: bool = False) -> None:
+        """Active expiry: as the leader, log the removal of expired keys and fields.
+
+        A continued sweep takes only what the last one has left. It would otherwise log entries
+        back to back while a deadline passes every millisecond.
+        """
+        if self.leading_term and self.sweeps and not self.is_script_running():
+            now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
+            self._expirer.sweep(self, now_ms)
 
     # --- leadership --------------------------------------------------------------------------
 
@@ -516,8 +512,8 @@ class Replica(WritePath):
             self.keyspace.command_stats.record_wait(
                 "write", count_commands(batch.items), batch.since
             )
-            if batch.serial == self._sweep_serial:
-                self._sweep_if_due()
+            if batch.serial == self._expirer.sweep_serial:
+                self.sweep(is_continued=True)
         self.resolve_unproposed()
         return self.keyspace.position + 1
 

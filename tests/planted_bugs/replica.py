@@ -56,32 +56,8 @@ BUGS = [
     ),
     PlantedBug(
         "active expiry logs DEL instead of SWEEP",
-        "replica/replica.py",
-        [
-            (
-                "from respkv.replica.core.forwarding import Forwarder\n",
-                """\
-from respkv.replica.batch import LOGGED
-from respkv.replica.core.forwarding import Forwarder
-from respkv.wire.run import encode_command
-""",
-            ),
-            (
-                '            self.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)\n',
-                """\
-            now_ms, batch = self.log_clock.now_ms(), self.proposals.current
-            for db, database in enumerate(self.keyspace.databases):
-                expired = [k for k in database.keys if 0 <= database.deadlines.if_due(k, now_ms) < now_ms]
-                if expired:
-                    argv = [b"DEL", *expired]
-                    batch.select(db)
-                    batch.log(encode_command(argv))
-                    handler = internal_command(b"DEL").handler
-                    self.join_batch(None, handler, [argv], LOGGED, db)
-                    batch.items[-1] = (None, handler, [argv], db, LOGGED, batch.principal)
-""",
-            ),
-        ],
+        "commands/internal.py",
+        [("keyspace.contains_in(db, key)", "keyspace.delete(key)")],
         profile="expiry",
     ),
     PlantedBug(

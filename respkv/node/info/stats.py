@@ -54,9 +54,16 @@ def stats_fields(node: Node) -> dict[str, object]:
         "rejected_connections": node.connections_rejected,
         "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
         "expired_keys": sum([keyspace.expired for keyspace in keyspaces]),
+        **dict.fromkeys(
+            ("expired_fields", "expired_subkeys"),  # Valkey's name, and Redis'
+            sum([keyspace.expired_fields for keyspace in keyspaces]),
+        ),
         "expired_stale_perc": f"{stale_percent(node):.2f}",
         "expire_cycle_cpu_milliseconds": int(
-            1000 * spent.get("respkv.sweep", CommandTimes()).seconds
+            1000
+            * sum(
+                [spent[name].seconds for name in ("respkv.sweep", "respkv.expire") if name in spent]
+            )
         ),
         "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
         "evicted_clients": 0,

@@ -13,6 +13,7 @@ from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.expiry import Expirer
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Peers, Runtime
 from respkv.wire.reply import Reply
@@ -39,6 +40,7 @@ class ReadPath(ReplicaBase):
         super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
         self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
         self._time_read = False  # whether `keyspace.leader_ms` is set for this input
+        self._expirer = Expirer()
         self._round_began_ms = 0
         self._renews_lease = False
         self.lease_reads = 0  # runs of commands answered under the lease, without a round
@@ -98,6 +100,8 @@ class ReadPath(ReplicaBase):
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
+        if keyspace.seen_expired:
+            self._expirer.remove_seen(self)
         if not is_complete:
             self._submit_read(client, handler, argvs[len(replies) :])
 
@@ -225,6 +229,8 @@ class ReadPath(ReplicaBase):
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
+        if keyspace.seen_expired:
+            self._expirer.remove_seen(self)
         if remaining:
             self._read_in_batch(client, handler, remaining, db, awaited)
 
@@ -255,6 +261,8 @@ class ReadPath(ReplicaBase):
         self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
+        if keyspace.seen_expired:
+            self._expirer.remove_seen(self)
         return True
 
     def _use_lease(self) -> bool:

@@ -1,0 +1,79 @@
+"""Logs the removal of expired keys and hash fields, which emits their events and invalidations.
+
+Only an entry removes anything, and only what has expired by its time. So each replica emits an
+event exactly once, however often, and by whichever node, the removal is requested.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from respkv.keyspace.keyspace import PROMPT_EXPIRY_SEMANTICS
+from respkv.replica.core.base import ReplicaBase, internal_command
+
+SWEEP_KEYS: Final = 500  # expired keys, and fields, removed per entry: 1 to 2 ms to apply
+NAMED_BYTES_MAX: Final = 4_096  # a longer key is not copied into the log, but left to RESPKV.SWEEP
+
+
+class Expirer:
+    """Has at most one sweep in flight, and one removal of what reads have found expired."""
+
+    def __init__(self) -> None:
+        self.sweep_serial = 0  # of the batch with the last sweep
+        self._seen_serial = 0
+        self._announced = 0  # expired keys and fields
+        self._sweep_command = internal_command(b"RESPKV.SWEEP")
+        self._expire_command = internal_command(b"RESPKV.EXPIRE")
+
+    def sweep(self, replica: ReplicaBase, now_ms: int) -> None:
+        """As the leader, log the removal of some of what has expired by `now_ms`.
+
+        RESPKV.SWEEP covers fields, and the keys of past windows. Those of the current window are
+        not sorted, so the leader finds them and names them.
+        """
+        if self.sweep_serial > replica.proposals.done_serial:
+            return
+        keyspace = replica.keyspace
+        deadline_ms = keyspace.next_deadline_ms()
+        has_past_window = deadline_ms is not None and deadline_ms < now_ms
+        has_fields = False
+        named: list[tuple[int, bytes]] = []
+        for db, database in enumerate(keyspace.databases):
+            if database.keys and database.may_have_expired(now_ms):
+                has_fields |= database.expiring_hashes().earliest_ms() < now_ms
+                if not has_past_window:
+                    keys = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))
+                    named += [(db, key) for key in keys]
+        if has_past_window or has_fields:
+            replica.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)
+        if self._log_named(replica, named) or has_past_window or has_fields:
+            self.sweep_serial = replica.proposals.current.serial
+
+    def remove_seen(self, replica: ReplicaBase) -> None:
+        """Log the removal of `Keyspace.seen_expired`, if this replica can get an entry."""
+        if self._seen_serial > replica.proposals.done_serial:
+            return
+        seen = replica.keyspace.seen_expired
+        may_log = replica.leads or (replica.forwards_writes and replica.follows)
+        if may_log and self._log_named(replica, seen):
+            self._seen_serial = replica.proposals.current.serial
+        seen.clear()
+
+    def announce(self, replica: ReplicaBase) -> None:
+        """Have followers apply new removals now: their clients wait for the events too."""
+        removed = replica.keyspace.expired + replica.keyspace.expired_fields
+        if removed != self._announced and not replica.is_ahead:
+            self._announced = removed
+            replica.raft.broadcast_commit()
+            replica.log_writer.touch(replica)
+
+    def _log_named(self, replica: ReplicaBase, named: Iterable[tuple[int, bytes]]) -> bool:
+        """Log RESPKV.EXPIRE for (database, key) pairs; return whether anything was logged."""
+        if replica.raft.semantics < PROMPT_EXPIRY_SEMANTICS:
+            return False
+        by_database: dict[int, list[bytes]] = {}
+        for db, key in named:
+            if len(key) <= NAMED_BYTES_MAX:
+                by_database.setdefault(db, []).append(key)
+        for db, keys in by_database.items():
+            replica.log_internal(self._expire_command, b"%d" % db, *keys)
+        return bool(by_database)
