@@ -12,7 +12,7 @@ EACH_COMMAND = {  # compiled with optimization
         *("counters", "word_array"),
     ),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
-    "keyspace/rdb/": ("listpack", "stream_entries", "stream_transcoder"),  # loops over bytes
+    "keyspace/rdb/": ("listpack", "lzf", "stream_entries", "stream_transcoder"),  # loops over bytes
     "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),

@@ -143,6 +143,11 @@ class RespClient:
                 raise
         return self.call("RESPKV.CLUSTER", *argv)
 
+    def detach(self) -> socket.socket:
+        """Return the socket, which the caller must close, once all replies have been read."""
+        connected, self._socket = self._socket, socket.socket()
+        return connected
+
     def close(self) -> None:
         """Close the connection."""
         self._socket.close()

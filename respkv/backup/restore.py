@@ -7,21 +7,20 @@ target from one with other data, and lets the same command continue with the sam
 import gc
 import json
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, user_of
-from respkv.admin.client import Refused, Unreachable
+from respkv.admin.client import Refused
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
 from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
 from respkv.backup.progress import progress_bar
+from respkv.backup.writer.capacity import EVICTED, EvictionWatch, count_keys, exceeded_maxmemory
 from respkv.backup.writer.keys import Existing, KeyWriter
-from respkv.backup.writer.pipeline import Address, Router
-from respkv.cluster.info_parser import parse_info
+from respkv.backup.writer.pipeline import Router
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -80,20 +79,13 @@ def unfinished_restore(router: Router, request: str) -> int | None:
             f"the target holds an unfinished restore of {fields['request']}: run that again, or "
             "empty the target with FLUSHALL"
         )
-    keys = router.retrying(lambda: _count_keys(router))
+    keys = count_keys(router)
     if keys:
         raise BackupError(
             f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
             "deployment, or bring keys back into this one with --match PATTERN ('*' for all)"
         )
     return None
-
-
-def _count_keys(router: Router) -> int:
-    if router.is_cluster_mode:
-        return sum([router.call_once(address, b"DBSIZE") for address in router.nodes])
-    info = parse_info(router.call_once(router.nodes[0], b"INFO", b"keyspace").decode())
-    return sum([int(text.split(",")[0].removeprefix("keys=")) for text in info.values()])
 
 
 class Restore:
@@ -123,15 +115,15 @@ class Restore:
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
             outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
-        evicted = self._evictions() if is_full else {}
+        evictions = EvictionWatch(router) if is_full else None
         with progress_bar("restoring", None, " keys") as bar:
             for position in range(len(self._history.partitions)):
                 self._restore_partition(position, writer, request, bar)
                 gc.collect()  # only one partition is in memory at a time
         outcome.kept = writer.kept
         outcome.keys -= writer.kept
-        if is_full:
-            self._finish(request, evicted)
+        if evictions is not None:
+            self._finish(request, evictions)
 
     def _restore_partition(self, position: int, writer: KeyWriter, request: str, bar: Any) -> None:
         partitions, options = self._history.partitions, self._options
@@ -229,16 +221,7 @@ class Restore:
         if keyspace.users.version > self._users.version:
             self._users = keyspace.users
 
-    def _evictions(self) -> dict[Address, int]:
-        """Return how many keys each reachable node of the target has evicted."""
-        counts = {}
-        for address in self._router.nodes:
-            with suppress(Unreachable):
-                info = self._router.call_once(address, b"INFO", b"stats")
-                counts[address] = int(parse_info(info.decode())["evicted_keys"])
-        return counts
-
-    def _finish(self, request: str, evicted_before: dict[Address, int]) -> None:
+    def _finish(self, request: str, evictions: EvictionWatch) -> None:
         """Restore functions and users, and remove the marker."""
         router, outcome = self._router, self.outcome
         users = self._new_users() if self._options.restores_users else {}
@@ -246,11 +229,14 @@ class Restore:
         outcome.users = list(map(_text, users))
         outcome.is_open = not (router.has_password or DEFAULT in users)
         if self._options.is_dry_run:
-            self._check_memory()
+            if limit := exceeded_maxmemory(router, outcome.memory_bytes):
+                outcome.warnings.append(
+                    f"The target's maxmemory of {megabytes(limit)} is too low for this data."
+                )
             return
-        if any([count > evicted_before.get(at, count) for at, count in self._evictions().items()]):
+        if evictions.has_evicted():
             self._mark(request)  # the marker may be among them, and the next run needs it
-            raise BackupError("the target has evicted keys to free memory: raise its maxmemory")
+            raise BackupError(EVICTED)
         for library in self._libraries.by_name.values():
             router.call(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
         default_rules = users.pop(DEFAULT, None)
@@ -259,15 +245,6 @@ class Restore:
         router.call(b"DEL", MARKER, key=MARKER)
         if default_rules is not None:  # last, because it may lock this connection out
             router.call(*_set_user(DEFAULT, default_rules))
-
-    def _check_memory(self) -> None:
-        """Warn if the data cannot fit. In cluster mode, each node holds an unknown share of it."""
-        router, outcome = self._router, self.outcome
-        limit = int(parse_info(router.call(b"INFO", b"memory").decode())["maxmemory"])
-        if 0 < limit * (len(router.nodes) if router.is_cluster_mode else 1) < outcome.memory_bytes:
-            outcome.warnings.append(
-                f"The target's maxmemory of {megabytes(limit)} is too low for this data."
-            )
 
     def _new_users(self) -> dict[bytes, bytes]:
         """Return the users to create. The target's own are kept, so its logins go on working."""

@@ -20,6 +20,8 @@ def sweep(keyspace: Keyspace, argv: Argv) -> int:
     Logging a DEL for each key would be wrong: the key may hold a newer value when the entry is
     applied.
     """
+    if keyspace.imports.positions:
+        return 0
     keyspace.sweep_fields(int(argv[1]))
     return keyspace.sweep(int(argv[1]))
 
@@ -28,7 +30,7 @@ def sweep(keyspace: Keyspace, argv: Argv) -> int:
 def expire(keyspace: Keyspace, argv: Argv) -> str:
     """Look up keys, which removes those that have expired. Arguments: the database, the keys."""
     db = int(argv[1])
-    if db < len(keyspace.databases):
+    if db < len(keyspace.databases) and not keyspace.imports.positions:
         for key in argv[2:]:
             keyspace.contains_in(db, key)
     return OK

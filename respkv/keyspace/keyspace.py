@@ -26,6 +26,7 @@ from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
+from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
@@ -120,6 +121,7 @@ class Keyspace:
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
         self.settings: Settings = Settings()
+        self.imports: Imports = Imports()
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
@@ -504,7 +506,7 @@ class Keyspace:
         return is_empty
 
     def _note_expired(self, key: bytes) -> None:
-        if len(self.seen_expired) < SEEN_EXPIRED_MAX:
+        if len(self.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.positions:
             self.seen_expired[self.db_index, key] = None
 
     def _expired(self, key: bytes) -> bool:
@@ -514,6 +516,8 @@ class Keyspace:
             return False
         if deadline_ms < self.now_ms:
             if self.applying:
+                if self.imports.positions:
+                    return False
                 self._release(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
                 self.expired += 1
@@ -599,6 +603,8 @@ class Keyspace:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
         database = self.databases[db]
         removed = len(database.keys)
+        if self.imports.is_used():  # its positions would vouch for keys that are gone
+            self.imports = Imports()
         if self.changed is not None:
             self.changed.append(None)
         if removed:
@@ -827,6 +833,8 @@ class Keyspace:
             yield snapshot_format.clock_offset(self.clock_offset_ms)
         if self.blocked.by_id:
             yield self.blocked.dump()
+        if self.imports.is_used():
+            yield self.imports.dump()
         for state in (self.libraries, self.users, self.settings):
             if state.version:
                 yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
@@ -855,6 +863,8 @@ class Keyspace:
             elif joined := reader.join(chunk):
                 if joined[:1] == b"W":
                     keyspace.blocked.load(joined)
+                elif joined[:1] == b"I":
+                    keyspace.imports.load(joined)
                 elif joined[:1] == b"O":
                     keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
                 elif joined[:1] == b"F":

@@ -8,6 +8,7 @@ A chunk is one kind byte and a body, little endian throughout:
     deadlines  D  db u32, n u32, position u32 each, deadline u64 each
     offset     O  Unix time minus log time, i64; omitted when it is 0
     blocked    W  see `blocked.py`; omitted when no call is blocked
+    imports    I  see `positions/imports.py`; omitted if nothing was imported since the last flush
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
     settings   G  see `cluster_wide/settings.py`; omitted if no option was ever shared

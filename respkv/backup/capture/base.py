@@ -23,8 +23,10 @@ from respkv.backup.times import now_ms
 ATTEMPTS: Final = 3  # a base begins again if the nodes drop entries that it needs
 
 
-def create_backup(store: Store, seed: Target, timeout: float) -> Head:
+def create_backup(store: Store, seed: Target, timeout: float, is_temporary: bool = False) -> Head:
     """Add a generation with every write that was acknowledged before this call.
+
+    A temporary backup does not count for the age of backups that the nodes report.
 
     Raises:
         BackupError, Refused, Unreachable: nothing was added, and earlier generations are unchanged.
@@ -36,7 +38,7 @@ def create_backup(store: Store, seed: Target, timeout: float) -> Head:
             previous = newest_head(store)
             nodes.ids = previous.deployment_ids if previous else []
             recorder = take_base(store, nodes, previous, Retrier(timeout, threading.Event()))
-            recorder.publish(is_following=False)
+            recorder.publish(is_following=False, is_temporary=is_temporary)
             return recorder.head
 
 

@@ -302,7 +302,7 @@ class Recorder:
 
     # --- publishing --------------------------------------------------------------------------
 
-    def publish(self, is_following: bool, gap_ms: int = 0) -> None:
+    def publish(self, is_following: bool, gap_ms: int = 0, is_temporary: bool = False) -> None:
         """Store the head, and report its positions and time to the nodes.
 
         With `is_following`, they keep all later entries. `gap_ms` is the time of the last gap.
@@ -316,7 +316,8 @@ class Recorder:
         if not self._is_published:
             self._is_published = True
             self.release_base_hold()
-        self.nodes.broadcast("STORED", self.head.end_ms, int(is_following), gap_ms)
+        if not is_temporary:
+            self.nodes.broadcast("STORED", self.head.end_ms, int(is_following), gap_ms)
 
     def release_base_hold(self) -> None:
         """Let the nodes drop the entries that they keep for this unpublished generation."""

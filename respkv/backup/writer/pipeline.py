@@ -18,7 +18,7 @@ BATCH_BYTES: Final = 1 << 20
 SOCKET_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.2
 # Errors that end by themselves. MISCONF does once a snapshot has freed the log.
-_TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
+TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
 
 Address = tuple[str, int]
 Request = tuple[bytes, bytes, int]  # a key, encoded commands on its slot, and their number
@@ -94,7 +94,7 @@ class Router:
                 return attempt()
             except (Refused, Unreachable) as error:
                 self.close()
-                if isinstance(error, Refused) and str(error).split()[0] not in _TRANSIENT:
+                if isinstance(error, Refused) and str(error).split()[0] not in TRANSIENT:
                     raise
                 deadline = deadline or time.monotonic() + self._timeout
                 if time.monotonic() > deadline:
@@ -162,14 +162,15 @@ class Pipeline:
         self._batch.append((key, commands, count))
         self._batch_bytes += len(commands)
         if len(self._batch) >= BATCH_REQUESTS or self._batch_bytes >= BATCH_BYTES:
-            self._rotate()
+            self.send()
 
     def flush(self) -> None:
         """Return once all requests are acknowledged; raises like `Router.retrying`."""
-        self._rotate()
-        self._rotate()
+        self.send()
+        self.send()
 
-    def _rotate(self) -> None:
+    def send(self) -> None:
+        """Send the queued requests, once the earlier ones are acknowledged."""
         self._router.retrying(self._complete)
         self._in_flight, self._batch, self._batch_bytes = self._batch, [], 0
         try:

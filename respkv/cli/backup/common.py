@@ -1,4 +1,4 @@
-"""Options and error handling that `respkv backup` and `respkv restore` share."""
+"""Options and error handling that the tools for backups and migration share."""
 
 import argparse
 import json
@@ -92,7 +92,9 @@ def _any_of(matchers: list[Matcher]) -> Matcher:
     return lambda key: any(matches(key) for matches in matchers)
 
 
-def parse(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
+def parse(
+    parser: argparse.ArgumentParser, arguments: list[str], needs_source: bool = True
+) -> argparse.Namespace:
     """Parse the arguments. The result has the connection settings as `target`."""
     joined: list[str] = []
     for argument in arguments:  # argparse would take a relative time for an option
@@ -106,7 +108,11 @@ def parse(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Nam
         else:
             joined.append(argument)
     options = parse_options(parser, joined)
-    if "from_dir" in options and (options.url is None) == (options.from_dir is None):
+    if (
+        needs_source
+        and "from_dir" in options
+        and (options.url is None) == (options.from_dir is None)
+    ):
         parser.error("give either the URL of a backup, or --from-dir DIR")
     if "match" in options and options.tls_key and not options.tls:
         parser.error("--key is the private key for --tls; to choose keys, use --match PATTERN")
@@ -126,9 +132,12 @@ def show(options: argparse.Namespace, result: dict[str, Any], lines: list[str]) 
 
 
 def run_reporting_errors(
-    program: str, options: argparse.Namespace, run: Callable[[argparse.Namespace], int]
+    program: str,
+    options: argparse.Namespace,
+    run: Callable[[argparse.Namespace], int],
+    failure_status: int = 1,
 ) -> int:
-    """Run a tool. If it fails, print why, also as JSON under --json, and return 1."""
+    """Run a tool. If it fails, print why, also as JSON under --json, and return that status."""
     try:
         return run(options)
     except (BackupError, Refused, Unreachable) as error:
@@ -136,7 +145,7 @@ def run_reporting_errors(
     print(f"{program}: {message}", file=sys.stderr)
     if options.json:
         print(json.dumps({"error": message}))
-    return 1
+    return failure_status
 
 
 def _explain(error: Exception) -> str:

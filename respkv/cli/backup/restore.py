@@ -10,18 +10,13 @@ from dataclasses import asdict
 from typing import Final
 
 from respkv.admin.formatting import megabytes, number_ranges, plural
-from respkv.backup.catalog import read_catalog
-from respkv.backup.history.cut import Cut, cut_at, cut_at_end, cut_before, exactness
+from respkv.backup.history.cut import Cut, exactness
 from respkv.backup.history.source import History
-from respkv.backup.history.stored import StoredHistories
-from respkv.backup.history.survivors import history_of_directories
-from respkv.backup.history.writes import parse_id
 from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
-from respkv.backup.store import open_store
-from respkv.backup.times import format_duration, format_time, parse_time
+from respkv.backup.times import format_duration, format_time
 from respkv.backup.writer.pipeline import Router
 from respkv.cli.backup import common
-from respkv.cli.backup.common import option_type
+from respkv.cli.backup.moment import add_moment_options, read_moment
 
 _INCOMPLETE: Final = (
     "The restore is incomplete, and the target has only some of the keys: run the same command "
@@ -49,35 +44,18 @@ def _parser() -> argparse.ArgumentParser:
         parents=[common.shared_options()],
     )
     common.add_source_options(parser)
-    add, moment = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
-    moment("--at", type=option_type(_parse_at), metavar="TIME", help=common.TIME_HELP)
-    moment(
-        "--before",
-        type=option_type(parse_id),
-        metavar="ID",
-        help="the state before a write that respkv backup log has shown",
-    )
-    moment(
-        "--every-write",
-        action="store_true",
-        help="each partition up to its last stored write, instead of one moment for all",
-    )
+    add_moment_options(parser)
+    add = parser.add_argument
     common.add_match_option(
         parser, "restore only these keys, into a live deployment, replacing keys of the same name"
     )
-    add("--generation", type=int, metavar="NUMBER", help="use only this generation of the backup")
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
     add("--no-users", action="store_true", help="do not restore ACL users")
-    add("--accept-loss", action="store_true", help="with --from-dir: use damaged directories")
     add("--dry-run", action="store_true", help="check everything, and show what would be restored")
     common.add_timeout_option(parser)
     return parser
-
-
-def _parse_at(text: str) -> tuple[str, int, str]:
-    return text, *parse_time(text)
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -88,7 +66,7 @@ def _run(options: argparse.Namespace) -> int:
             print(options.at[2], file=sys.stderr if options.json else sys.stdout, flush=True)
         router = resources.enter_context(closing(Router(options.target, options.timeout)))
         begun_ms = None if options.match else unfinished_restore(router, request)
-        history, cut = _read(options, time_ms if begun_ms is None else begun_ms, resources)
+        history, cut = read_moment(options, time_ms if begun_ms is None else begun_ms, resources)
         plan = _plan(history, cut, is_repeat=begun_ms is not None)
         print("\n".join(plan), file=sys.stderr if options.json else sys.stdout, flush=True)
         settings = RestoreOptions(
@@ -135,29 +113,6 @@ def _request(options: argparse.Namespace) -> str:
     }
     words += [word for name, value in given.items() if value is not None for word in (name, value)]
     return shlex.join(map(str, words + ["--every-write"] * options.every_write))
-
-
-def _read(
-    options: argparse.Namespace, time_ms: int | None, resources: ExitStack
-) -> tuple[History, Cut]:
-    """Read and verify the source. `time_ms` is that of --at, or of the restore to be continued."""
-    if options.from_dir:
-        history = history_of_directories(options.from_dir, options.accept_loss, resources)
-        if options.before:
-            return history, cut_before(history, options.before)
-        if options.at and time_ms is not None:
-            return history, cut_at(history, time_ms)
-        return history, cut_at_end(history)
-    store = open_store(options.url)
-    catalog = read_catalog(store)
-    if options.generation is not None:
-        catalog = catalog.only(options.generation)
-    stored = StoredHistories(store, catalog, resources)
-    if options.before:
-        return stored.before(options.before)
-    if time_ms is None or options.every_write:
-        return stored.latest(options.every_write)
-    return stored.at(time_ms)
 
 
 def _plan(history: History, cut: Cut, is_repeat: bool) -> list[str]:

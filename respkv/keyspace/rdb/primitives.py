@@ -26,6 +26,7 @@ class Reader:
         self.data = data
         self.size: int = len(data) if size < 0 else size
         self.at: int = 0
+        self.wanted: int = 0  # once a read has failed for lack of bytes: the size that it needed
 
     def left(self) -> int:
         """Return how many bytes are left."""
@@ -35,6 +36,7 @@ class Reader:
         """Return the next `count` bytes."""
         end = self.at + count
         if end > self.size:
+            self.wanted = end
             raise BadDataFormat
         taken = self.data[self.at : end]
         self.at = end
@@ -61,6 +63,7 @@ class Reader:
         """Return a number of items, `least` or more, which take at least a byte each."""
         count = self.length()
         if not least <= count <= self.left():
+            self.wanted = self.at + count if count >= least else 0
             raise BadDataFormat
         return count
 
@@ -110,6 +113,7 @@ class Reader:
             if length < _SHORT:
                 end = at + 1 + length
                 if end > size:
+                    self.wanted = end
                     raise BadDataFormat
                 found.append(data[at + 1 : end])
                 at = end

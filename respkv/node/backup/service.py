@@ -45,6 +45,7 @@ class BackupService:
         replicas: Callable[[], list[Replica]],
     ) -> None:
         self.state = BackupState()
+        self.is_sending_rdb = False  # one at a time: each needs a copy of the data in memory
         self._config = config
         self._fs = fs
         self._directory = directory

@@ -30,9 +30,9 @@ class Expirer:
         RESPKV.SWEEP covers fields, and the keys of past windows. Those of the current window are
         not sorted, so the leader finds them and names them.
         """
-        if self.sweep_serial > replica.proposals.done_serial:
-            return
         keyspace = replica.keyspace
+        if self.sweep_serial > replica.proposals.done_serial or keyspace.imports.positions:
+            return
         deadline_ms = keyspace.next_deadline_ms()
         has_past_window = deadline_ms is not None and deadline_ms < now_ms
         has_fields = False

@@ -1,0 +1,61 @@
+"""Chooses a moment of a backup or of data directories, for `respkv restore` and `respkv export`."""
+
+import argparse
+from contextlib import ExitStack
+
+from respkv.backup.catalog import read_catalog
+from respkv.backup.history.cut import Cut, cut_at, cut_at_end, cut_before
+from respkv.backup.history.source import History
+from respkv.backup.history.stored import StoredHistories
+from respkv.backup.history.survivors import history_of_directories
+from respkv.backup.history.writes import parse_id
+from respkv.backup.store import open_store
+from respkv.backup.times import parse_time
+from respkv.cli.backup import common
+from respkv.cli.backup.common import option_type
+
+
+def add_moment_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that `read_moment` uses, besides `url` and `from_dir`."""
+    add, moment = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
+    moment("--at", type=option_type(_parse_at), metavar="TIME", help=common.TIME_HELP)
+    moment(
+        "--before",
+        type=option_type(parse_id),
+        metavar="ID",
+        help="the state before a write that respkv backup log has shown",
+    )
+    moment(
+        "--every-write",
+        action="store_true",
+        help="each partition up to its last stored write, instead of one moment for all",
+    )
+    add("--generation", type=int, metavar="NUMBER", help="use only this generation of the backup")
+    add("--accept-loss", action="store_true", help="with --from-dir: use damaged directories")
+
+
+def _parse_at(text: str) -> tuple[str, int, str]:
+    return text, *parse_time(text)
+
+
+def read_moment(
+    options: argparse.Namespace, time_ms: int | None, resources: ExitStack
+) -> tuple[History, Cut]:
+    """Read and verify the source. `time_ms` is that of --at, or of the restore to be continued."""
+    if options.from_dir:
+        history = history_of_directories(options.from_dir, options.accept_loss, resources)
+        if options.before:
+            return history, cut_before(history, options.before)
+        if options.at and time_ms is not None:
+            return history, cut_at(history, time_ms)
+        return history, cut_at_end(history)
+    store = open_store(options.url)
+    catalog = read_catalog(store)
+    if options.generation is not None:
+        catalog = catalog.only(options.generation)
+    stored = StoredHistories(store, catalog, resources)
+    if options.before:
+        return stored.before(options.before)
+    if time_ms is None or options.every_write:
+        return stored.latest(options.every_write)
+    return stored.at(time_ms)

@@ -1,0 +1,37 @@
+"""The frame of an RDB file: a header, records that each begin with an opcode or a type, a checksum."""
+
+from typing import Final
+
+from respkv.keyspace.rdb.versions import is_valkey
+
+HEADER_BYTES: Final = 9
+CHECKSUM_BYTES: Final = 8  # all zero if the server computed none
+CHECKSUM_VERSION: Final = 5  # older files have none
+
+KEY_METADATA: Final = 243  # in Redis: what modules have attached to the next key
+SLOT_IMPORT: Final = 243  # in Valkey: an unfinished slot migration
+SLOT_SIZES: Final = 244
+FUNCTION: Final = 245
+FUNCTION_BEFORE_RELEASE: Final = 246  # only release candidates of Redis 7.0 wrote it
+MODULE_STATE: Final = 247
+IDLE: Final = 248
+FREQUENCY: Final = 249
+AUXILIARY: Final = 250
+DATABASE_SIZES: Final = 251
+DEADLINE_MS: Final = 252
+DEADLINE_SECONDS: Final = 253
+SELECT: Final = 254
+END: Final = 255
+
+
+def header_of(version: int) -> bytes:
+    """Return the first bytes of a file."""
+    return b"VALKEY%03d" % version if is_valkey(version) else b"REDIS%04d" % version
+
+
+def version_in(header: bytes) -> int | None:
+    """Return the version that a file's first bytes name; None if it is not an RDB file."""
+    digits = header[6:HEADER_BYTES]
+    if len(digits) == 3 and digits.isdigit() and header[:6] in (b"REDIS0", b"VALKEY"):
+        return int(digits)
+    return None
