@@ -16,7 +16,7 @@ from respkv.cli.suggestions import parse_options
 from respkv.config import ConfigError
 from respkv.config.secrets import read_secret
 from respkv.config.tokenizer import to_bytes
-from respkv.http.credentials import Credentials, hash_password
+from respkv.http.credentials import Credentials
 from respkv.system import system
 
 OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
@@ -37,7 +37,7 @@ def http(arguments: list[str]) -> int:
     parser.add_argument(
         "--password",
         default=password_from_environment(),
-        help="password for the node, also required of HTTP clients (default: RESPKV_REQUIREPASS)",
+        help="password of the user default; requests then need a login (default: RESPKV_REQUIREPASS)",
     )
     parser.add_argument(
         "--protected-mode",
@@ -68,6 +68,7 @@ def http(arguments: list[str]) -> int:
         import uvicorn
 
         from respkv.http.app import create_app
+        from respkv.http.middleware.protocol import BoundedProtocol
     except ImportError as error:
         print(f"{INSTALL_HINT} ({error})", file=sys.stderr)
         return 1
@@ -95,6 +96,8 @@ def http(arguments: list[str]) -> int:
         app,
         host=options.bind,
         port=options.port,
+        http=BoundedProtocol,
+        ws="none",
         log_level="warning",
         access_log=False,
         server_header=False,
@@ -134,6 +137,6 @@ def _follow_file(credentials: Credentials, path: str) -> None:
         time.sleep(PASSWORD_FILE_SECONDS)
         with contextlib.suppress(ConfigError):
             password = read_secret(path)
-            if password != credentials.login:
-                credentials.replace(password, [hash_password(to_bytes(password))])
+            if to_bytes(password) != credentials.login:
+                credentials.replace(password)
                 print(f"using the new password in {path}", flush=True)

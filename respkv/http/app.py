@@ -4,9 +4,8 @@ import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from fastapi import FastAPI, Request
+from fastapi import Depends, FastAPI, Request
 from fastapi.exceptions import RequestValidationError
-from fastapi_offline import FastAPIOffline
 from redis.exceptions import ResponseError
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
@@ -16,24 +15,36 @@ from respkv import __version__
 from respkv.http.backend import overview
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.collector import Collector
+from respkv.http.backend.connection import DEFAULT_USER, Login
 from respkv.http.backend.dev_writer import DevWriter
+from respkv.http.backend.monitor import Monitor
+from respkv.http.backend.sessions import Sessions
+from respkv.http.backend.topology import Topology
+from respkv.http.backend.upstash_scripts import UpstashScripts
+from respkv.http.backend.users import Users
 from respkv.http.credentials import Credentials
 from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
+from respkv.http.middleware.prefix import PrefixedLocation
 from respkv.http.middleware.security import AccessGuard
-from respkv.http.problems import Problem, refused
+from respkv.http.middleware.semantics import HeadAndPreconditions
+from respkv.http.problems import Problem, refused, response_to
 from respkv.http.routes import (
     command,
     dashboard,
     dev,
     diagnose,
+    docs,
+    health,
     kv,
     kv_bulk,
     members,
     metrics,
+    session,
     status,
     upstash,
 )
+from respkv.http.routes.common import require_admin, require_info
 
 
 def create_app(
@@ -53,38 +64,49 @@ def create_app(
 
     @asynccontextmanager
     async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-        app.state.nodes = Nodes(host, port, credentials, tls)
-        app.state.collector = Collector(app.state.nodes, is_dev=bool(dev_control))
+        monitor = app.state.monitor = Monitor(host, port, credentials, tls)
+        topology = Topology(monitor)
+        app.state.users = Users(topology, credentials)
+        app.state.sessions = Sessions()
+        app.state.upstash_scripts = UpstashScripts()
+        app.state.collector = Collector(monitor, is_dev=bool(dev_control))
         app.state.dev_control = dev_control
-        app.state.dev_writer = DevWriter(app.state.nodes)
+        app.state.dev_writer = DevWriter(Nodes(topology, Login(DEFAULT_USER, credentials.login)))
         yield
         await app.state.dev_writer.close()
         await app.state.collector.close()
-        await app.state.nodes.close()
+        app.state.users.close()
+        monitor.close()
 
-    app: FastAPI = FastAPIOffline(
+    app = FastAPI(
         title="respkv",
         version=__version__,
         description="HTTP API of respkv, a durable, Raft-replicated Redis Cluster.",
         lifespan=lifespan,
+        openapi_url=None,  # see `routes.docs`
     )
     for problem in (Problem, ResponseError, HTTPException, RequestValidationError):
         app.add_exception_handler(problem, handle_error)
-    parts = (kv_bulk, kv, command, upstash, overview, status, members, diagnose, dashboard, metrics)
-    for part in parts:
+    for part in (kv_bulk, kv, command, upstash, session, health, metrics, dashboard, docs):
         app.include_router(part.router)
+    for part in (overview, status, members, diagnose):
+        app.include_router(part.router, dependencies=[Depends(require_info)])
     if dev_control:
-        app.include_router(dev.router)
+        app.include_router(dev.router, dependencies=[Depends(require_admin)])
+    app.add_middleware(HeadAndPreconditions)  # the innermost
     app.add_middleware(KvFastPath)
+    app.add_middleware(PrefixedLocation)
+    app.add_middleware(AccessGuard, protected=protected)
     app.add_middleware(Limits)
-    app.add_middleware(AccessGuard, credentials=credentials, protected=protected)
     return app
 
 
 async def handle_error(request: Request, error: Exception) -> Response:
     """Convert an exception raised by a route to a problem details response."""
+    if isinstance(error.__cause__, Problem):  # FastAPI wraps the errors of reading a body
+        error = error.__cause__
     if isinstance(error, Problem):
-        return error.response()
+        return response_to(error, request.scope)
     if isinstance(error, HTTPException) and error.status_code == 405:
         allowed = ", ".join(_methods_of(request))
         return Problem(405, f"Allowed methods: {allowed}", {"Allow": allowed}).response()
@@ -105,7 +127,8 @@ def _methods_of(request: Request) -> list[str]:
         method
         for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE")
         if any(
-            route.matches({**request.scope, "method": method})[0] is Match.FULL
+            route.matches({**request.scope, "method": method.replace("HEAD", "GET")})[0]
+            is Match.FULL
             for route in request.app.router.routes
         )
     ]

@@ -1,9 +1,10 @@
 """HTTP errors as problem details (RFC 9457)."""
 
 import json
+import re
 from typing import Any, Final
 
-from redis.exceptions import NoPermissionError, OutOfMemoryError, ResponseError
+from redis.exceptions import ResponseError
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
@@ -13,16 +14,24 @@ TITLES: Final = {
     403: "Forbidden",
     404: "Not found",
     405: "Method not allowed",
+    408: "Request timeout",
     409: "Already exists",
     412: "Precondition failed",
     413: "Request too large",
     415: "Unsupported media type",
     429: "Too many requests",
+    431: "Headers too large",
     503: "Service unavailable",
     504: "Outcome unknown",
+    507: "Out of memory",
 }
 
-_RETRYABLE_CODES: Final = ("MISCONF ", "BUSY ", "NOREPLICAS ", "MASTERDOWN ")
+BEARER_CHALLENGE: Final = 'Bearer realm="respkv"'
+_TRANSIENT_CODES: Final = ("MOVED ", "CLUSTERDOWN ", "LOADING ", "TRYAGAIN ")
+_UNAVAILABLE_CODES: Final = ("OOM ", "MISCONF ", "BUSY ", "NOREPLICAS ", "MASTERDOWN ")
+NODE_STATE_CODES: Final = _TRANSIENT_CODES + _UNAVAILABLE_CODES
+# Any other TRYAGAIN may follow a partial effect. "done" is the wording of release 0.2.0.
+_NOT_RUN: Final = re.compile(r"was not (executed|run)|nothing (of it )?was (changed|done)")
 
 
 class Problem(Exception):
@@ -51,11 +60,38 @@ class Problem(Exception):
         )
 
 
-async def refuse(problem: Problem, scope: Scope, receive: Receive, send: Send) -> None:
-    """Send an error response from middleware; Upstash clients read the `error` member."""
+class Unauthorized(Problem):
+    """The request has no login that the nodes accept."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            401,
+            "The user name or the password is missing or wrong, or the user is disabled. Use Basic "
+            "authentication, or the Bearer token PASSWORD or USER:PASSWORD",
+        )
+
+
+class ScriptError(ResponseError):
+    """An error that reads like a node's refusal, but may come from a script that has written."""
+
+
+def response_to(problem: Problem, scope: Scope) -> Response:
+    """Return the response for a problem, in the form that the request's client understands."""
     if scope["path"].startswith("/upstash"):
         problem.more["error"] = problem.detail
-    await problem.response()(scope, receive, send)
+    if problem.status == 401:
+        headers = dict(scope["headers"])
+        # Basic would open the browser's own password dialog over the dashboard.
+        is_script = b"x-requested-with" in headers or headers.get(b"accept") == b"text/event-stream"
+        problem.headers["WWW-Authenticate"] = (
+            BEARER_CHALLENGE if is_script else 'Basic realm="respkv", charset="UTF-8"'
+        )
+    return problem.response()
+
+
+async def refuse(problem: Problem, scope: Scope, receive: Receive, send: Send) -> None:
+    """Send an error response from middleware."""
+    await response_to(problem, scope)(scope, receive, send)
 
 
 def unavailable(reason: str) -> Problem:
@@ -73,21 +109,27 @@ def unknown_outcome() -> Problem:
 
 
 def refused(error: ResponseError) -> Problem:
-    """Map a node's error reply to a 400, 403 or 503."""
-    message = error_message(error)
-    if isinstance(error, OutOfMemoryError) or message.startswith(_RETRYABLE_CODES):
+    """Map an error reply to a 400, 403, 503 or 504."""
+    message = str(error)
+    if is_denial(error):
+        return Problem(403, message)
+    if isinstance(error, ScriptError) or not message.startswith(NODE_STATE_CODES):
+        return Problem(400, message)
+    if message.startswith(_UNAVAILABLE_CODES) or is_transient(error, may_write=True):
         return Problem(
             503, f"{message}. Nothing was changed; try again later", {"Retry-After": "5"}
         )
-    if isinstance(error, NoPermissionError):
-        return Problem(403, message)
-    return Problem(400, message)
+    return Problem(504, message)
 
 
-def error_message(error: Exception) -> str:
-    """Return a node's full error message, restoring the error code that redis-py strips."""
-    code = getattr(error, "status_code", None)
+def is_denial(error: ResponseError) -> bool:
+    """Return whether the ACL has denied a command, or a call of a script."""
+    return str(error).startswith(("NOPERM ", "ERR The user executing the script can't "))
+
+
+def is_transient(error: ResponseError, may_write: bool) -> bool:
+    """Return whether a node's refusal will soon pass, and the command is safe to send again."""
     message = str(error)
-    if code is None and type(error) is ResponseError and not message.partition(" ")[0].isupper():
-        code = "ERR"
-    return message if code is None or message.startswith(f"{code} ") else f"{code} {message}"
+    if may_write and message.startswith("TRYAGAIN "):
+        return _NOT_RUN.search(message) is not None
+    return message.startswith(_TRANSIENT_CODES)

@@ -173,7 +173,7 @@ def test_http_loses_access_when_the_default_user_does(tmp_path: Path) -> None:
         assert admin("ACL SETUSER default resetkeys") == b"OK"
         assert status() == 403
         assert admin("ACL SETUSER default allkeys >sesame") == b"OK"
-        assert status() == 503
+        assert status() == 401
 
 
 @pytest.mark.parametrize("change", ["CONFIG SET requirepass sesame", "ACL SETUSER default >sesame"])

@@ -1,180 +1,108 @@
-"""The Redis client of the HTTP server: slot routing and safe retries on top of redis-py.
+"""One user's Redis client: slot routing, and retries that never run a command twice.
 
-A write that may have reached a node is never resent, because it could be applied twice. A command
-that was certainly not sent is retried until its slot has a leader or `RETRY_SECONDS` have passed.
+Every write to data passes through `Nodes._send`. A write that may have run is never resent. A
+command that certainly did not run is retried for `RETRY_SECONDS`.
 """
 
 import asyncio
-import re
-import ssl
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Iterator, Sequence
+from itertools import groupby
 from typing import Any, Final
 
-from redis.asyncio import BlockingConnectionPool, Redis
-from redis.asyncio.connection import Connection
-from redis.asyncio.retry import Retry
-from redis.backoff import ConstantBackoff
-from redis.exceptions import (
-    AuthenticationError,
-    BusyLoadingError,
-    ClusterDownError,
-    ConnectionError,  # noqa: A004
-    MovedError,
-    RedisError,
-    ResponseError,
-    TimeoutError,  # noqa: A004
-    TryAgainError,
-)
+from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
-from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.cluster.view import first_slot
-from respkv.commands.table import keys_of, resolve
+from respkv.commands.table import READONLY, Argv, keys_of, resolve
 from respkv.errors import CommandError
-from respkv.http.credentials import Credentials
-from respkv.http.problems import Problem, unavailable, unknown_outcome
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.http.backend.connection import CLIENT_NAME as CLIENT_NAME
+from respkv.http.backend.connection import (
+    Address,
+    Login,
+    OutcomeUnknown,
+    Pool,
+    Word,
+    as_reply,
+    checked,
+)
+from respkv.http.backend.topology import Topology
+from respkv.http.problems import (
+    NODE_STATE_CODES,
+    Problem,
+    ScriptError,
+    is_denial,
+    is_transient,
+    refused,
+    unavailable,
+    unknown_outcome,
+)
+from respkv.keyspace.slots import slot_of
 
-Address = tuple[str, int]
-
-CLIENT_NAME: Final = "respkv-http"  # shown in CLIENT LIST
-CONNECTIONS_MAX: Final = 128  # per node
-REPLY_TIMEOUT_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
 PAUSE_SECONDS: Final = 0.05
-CONNECT_SECONDS: Final = 2.0
-REACHABLE_CHECK_SECONDS: Final = 1.0  # interval between checks for unreachable nodes
-REACHABLE_TIMEOUT_SECONDS: Final = 0.5
+GROUP_COMMANDS_MAX: Final = 1_000  # of a pipeline, sent at once
 _FROM_THE_START: Final = 1 << 40  # a scan position beyond the end of any partition
-_PARTITION: Final = re.compile(rb"^partition([0-9]+):", re.MULTILINE)
-
 
 # Raised by `Nodes.ask_node` if the node is unreachable or replies with an error.
-NODE_ERRORS: Final = (RedisError, OSError)
+NODE_ERRORS: Final = (ResponseError, OSError)
 
-
-class OutcomeUnknown(Exception):
-    """The connection was lost, or timed out, after a command was sent."""
-
-
-class OutcomeAwareConnection(Connection):
-    """Raises `OutcomeUnknown` if a command may have been sent, ConnectionError if it was not."""
-
-    _is_connecting = False
-
-    def __init__(
-        self, *, credentials: Credentials, tls: "ssl.SSLContext | None" = None, **options: Any
-    ) -> None:
-        super().__init__(**options)
-        self._credentials = credentials
-        self._tls = tls
-
-    def _connection_arguments(self) -> dict[str, Any]:
-        """Use the shared TLS context; redis-py would reload certificates for each connection."""
-        return {"host": self.host, "port": self.port, "ssl": self._tls}
-
-    async def connect(self) -> None:
-        """Connect and perform the handshake."""
-        self.password = self._credentials.login or None
-        self._is_connecting = True
-        try:
-            await super().connect()  # type: ignore[no-untyped-call]
-        finally:
-            self._is_connecting = False
-
-    async def send_packed_command(self, command: Any, check_health: bool = True) -> None:
-        """Send a command."""
-        if self._is_connecting:
-            await super().send_packed_command(command, check_health)
-            return
-        if not self.is_connected:
-            await self.connect()
-        try:
-            await super().send_packed_command(command, check_health=False)
-        except (ConnectionError, TimeoutError) as error:
-            raise OutcomeUnknown(str(error)) from error
-
-    async def read_response(self, *arguments: Any, **options: Any) -> Any:
-        """Wait for the reply."""
-        try:
-            return await super().read_response(*arguments, **options)
-        except (AuthenticationError, BusyLoadingError):
-            raise
-        except (ConnectionError, TimeoutError) as error:
-            if self._is_connecting:
-                raise
-            raise OutcomeUnknown(str(error)) from error
+# For each command that runs a script, a first argument with which it does nothing.
+_EMPTY_SCRIPTS: Final = {
+    name + suffix: argument
+    for name, argument in ((b"EVAL", b"return"), (b"EVALSHA", b"0" * 40), (b"FCALL", b"-"))
+    for suffix in (b"", b"_RO")
+}
 
 
 class Nodes:
-    """A client for one node or for its whole cluster.
+    """A client for one node or for its whole cluster, with the permissions of `login`."""
 
-    In cluster mode it caches the leader of each slot. Any node redirects to the current leader, so
-    the slots of an unreachable node can be pointed at any other node and MOVED repairs the map.
-    """
+    def __init__(self, topology: Topology, login: Login) -> None:
+        self.host, self.port = topology.own_node
+        self.topology = topology
+        self.login = login
+        self.pool = Pool(login, topology.monitor.tls)
+        self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
+        self.scripts_denied_until = 0.0  # by the monotonic clock; see `store.put`
 
-    def __init__(
-        self, host: str, port: int, credentials: Credentials, tls: "ssl.SSLContext | None" = None
-    ) -> None:
-        self.host = host
-        self.port = port
-        self.credentials = credentials
-        self.tls = tls  # None: plain TCP
-        self.is_cluster = False
-        self._clients: dict[Address, Redis] = {}
-        self._leaders: list[Address] = []  # by slot; empty unless in cluster mode
-        self._default_node: Address = (host, port)  # receives commands without keys
-        self._partitions = 0
-        self._is_open = False
-        self._check_due = 0.0  # by the monotonic clock; see `_avoid_unreachable`
-        self._opening = asyncio.Lock()
-
-    async def call(self, *argv: bytes | str | int) -> Any:
+    async def call(self, *argv: Word, is_own_script: bool = False) -> Any:
         """Run a command on the leader of its keys, and return the reply.
 
-        Replies are raw RESP2: bytes, integers, None and lists of them.
+        Replies are raw RESP2: bytes, integers, None and lists of them. `is_own_script` promises
+        that the script changes nothing if it fails.
 
         Raises:
-            Problem: the command could not be run (503), or its outcome is unknown (504).
+            Problem: the login has ended (401), the command could not be run (503), or its outcome
+                is unknown (504).
             ResponseError: the node replied with an error.
         """
-        words = _words(argv)
-        return await self._with_retries(
-            lambda client: client.execute_command(*words), self._slot_of(words)
-        )
+        return checked((await self._send([_words(argv)], is_own_script=is_own_script))[0])
 
-    async def read(self, *argv: bytes | str | int) -> Any:
-        """Run a read-only command like `call`, but also retry it after a lost connection."""
-        words = _words(argv)
-        return await self._with_retries(
-            lambda client: client.execute_command(*words), self._slot_of(words), is_read=True
-        )
+    async def pipeline(self, commands: Sequence[Sequence[Word]]) -> list[Any]:
+        """Run commands in order; return for each the reply, or the error that `call` would raise.
 
-    async def read_atomically(self, *commands: tuple[bytes | str | int, ...]) -> list[Any]:
-        """Run read-only commands in one transaction, so that they see the same state."""
-        return await self.transaction([_words(argv) for argv in commands], is_read=True)
+        Consecutive commands for one partition are sent together, and so share an fsync. After a
+        `Problem` the rest is not sent: it could overtake a write whose outcome is unknown.
+        """
+        replies: list[Any] = []
+        await self.partitions()
+        for group in self._groups([_words(argv) for argv in commands]):
+            replies += await self._send(group)
+            if isinstance(replies[-1], Problem):
+                break
+        return replies + [not_sent()] * (len(commands) - len(replies))
 
-    async def transaction(self, commands: list[list[bytes]], is_read: bool = False) -> list[Any]:
+    async def transaction(self, commands: list[Argv]) -> list[Any]:
         """Run commands in MULTI/EXEC, and return their replies, including error replies.
 
         Raises:
             Problem, ResponseError: as `call`; after a ResponseError no command was run.
         """
-        slots = [slot for argv in commands if (slot := self._slot_of(argv)) is not None]
+        replies = checked((await self._send(commands, is_atomic=True))[0])
+        return [as_reply(reply) for reply in replies]
 
-        async def send(client: Any) -> Any:
-            pipeline = client.pipeline(transaction=True)
-            for argv in commands:
-                pipeline.execute_command(*argv)
-            return await pipeline.execute(raise_on_error=False)
-
-        replies: list[Any] = await self._with_retries(send, slots[0] if slots else None, is_read)
-        return replies
-
-    async def scan(
-        self, partition: int, position: int, *options: bytes | str | int
-    ) -> tuple[int, list[bytes]]:
+    async def scan(self, partition: int, position: int, *options: Word) -> tuple[int, list[bytes]]:
         """Scan one partition; return the next position (0 at the end) and the keys found.
 
         `position` is 0 for the first call. Any replica of the partition can serve the scan; see
@@ -183,192 +111,201 @@ class Nodes:
         partitions = await self.partitions()
         # A non-zero position keeps the node from skipping ahead to another partition.
         cursor = (position or _FROM_THE_START) * partitions + partition
-        words = _words(("SCAN", cursor, *options))
-        slot = first_slot(partition, partitions)
-        next_cursor, keys = await self._with_retries(
-            lambda client: client.execute_command(*words), slot, is_read=True
+        argv = _words(("SCAN", cursor, *options))
+        (reply,) = await (
+            self.call_all(argv, first_slot(partition, partitions))
+            if self.topology.is_cluster
+            else self._send([argv])
         )
+        next_cursor, keys = checked(reply)
         return int(next_cursor) // partitions, keys
 
     async def partitions(self) -> int:
-        """Return the number of partitions, which is fixed and therefore cached."""
-        if not self._partitions:
-            infos = await self.call_all("INFO", "partitions")
-            numbers = [int(number) for info in infos for number in _PARTITION.findall(info)]
-            self._partitions = max(numbers, default=0) + 1
-        return self._partitions
+        """Return the number of partitions; raises as `call` does."""
+        deadline = time.monotonic() + RETRY_SECONDS
+        while not self.topology.partitions:
+            reason = "The node is still loading its data, or waits for other nodes"
+            try:
+                await self.topology.refresh(self.pool)
+            except OSError:
+                reason = "No node is reachable"
+            if not self.topology.partitions:
+                await _pause(deadline, unavailable(reason))
+        return self.topology.partitions
 
     async def is_cluster_mode(self) -> bool:
         """Return whether the nodes run in cluster mode."""
         await self.partitions()
-        return self.is_cluster
+        return self.topology.is_cluster
 
-    async def call_all(self, *argv: bytes | str | int) -> list[Any]:
-        """Run a command on every node that leads a slot, sequentially."""
-        words = _words(argv)
-        await self._open()
-        slots = {address: slot for slot, address in enumerate(self._leaders)}
-        return [
-            await self._with_retries(lambda client: client.execute_command(*words), slot)
-            for slot in slots.values() or [None]
-        ]
+    async def call_all(self, argv: Argv, slot: int | None = None) -> list[Any]:
+        """Run an idempotent command on every leader in cluster mode, or on that of `slot`.
 
-    async def ask_node(self, host: str, port: int, *argv: bytes | str | int) -> Any:
+        Nodes do not redirect a command without keys, so this reloads the slot map, and starts over
+        after a failure. The replies may be errors.
+        """
+        topology = self.topology
+        deadline = time.monotonic() + RETRY_SECONDS
+        while True:
+            address = topology.default_node
+            try:
+                if slot is None or time.monotonic() >= topology.reload_due:
+                    leaders = await topology.load_leaders(self.pool)
+                replies: list[Any] = []
+                for address in leaders if slot is None else [topology.node_for(slot)]:
+                    replies += await self.pool.exchange(address, [argv])
+                    if isinstance(last := replies[-1], ResponseError) and is_transient(last, False):
+                        raise last
+                return replies
+            except OSError:
+                topology.avoid(address)
+                await _pause(deadline, unavailable("No node is reachable"))
+            except ResponseError as error:
+                if not is_transient(error, False):
+                    raise
+                await _pause(deadline, unavailable(_reason_of(error)))
+
+    async def ask_node(self, host: str, port: int, *argv: Word) -> Any:
         """Run a command, such as INFO, on one specific node, without retries.
 
         Raises:
-            ConnectionError, TimeoutError, ResponseError: the node is unreachable or refuses.
+            Problem: the login has ended (401), or the user may not run the command (403).
+            OSError, ResponseError: the node is unreachable, or replies with another error.
         """
-        client: Any = self._client((host, port))
         try:
-            return await client.execute_command(*_words(argv))
-        except OutcomeUnknown as error:
-            raise ConnectionError(str(error)) from error
+            return await self.pool.call((host, port), *argv)
+        except ResponseError as error:
+            if is_denial(error):
+                raise refused(error) from None
+            raise
 
-    async def try_node(self, seconds: float, host: str, port: int, *argv: bytes | str | int) -> Any:
-        """Return the reply of `ask_node`, or None on an error or after `seconds`."""
+    async def try_node(self, seconds: float, host: str, port: int, *argv: Word) -> Any:
+        """Return the reply of `ask_node`, or None after `seconds` or one of `NODE_ERRORS`."""
         try:
             async with asyncio.timeout(seconds):
                 return await self.ask_node(host, port, *argv)
         except NODE_ERRORS:
             return None
 
-    async def close(self) -> None:
-        """Close all connections."""
-        clients = list(self._clients.values())
-        self._clients.clear()
-        for client in clients:
-            await client.aclose()
-
-    async def _with_retries(
-        self, send: Callable[[Any], Awaitable[Any]], slot: int | None, is_read: bool = False
-    ) -> Any:
+    async def _send(
+        self,
+        commands: list[Argv],
+        is_atomic: bool = False,
+        is_own_script: bool = False,
+    ) -> list[Any]:
+        """Run commands of one partition at most once, and return their replies or errors."""
+        topology = self.topology
         deadline = time.monotonic() + RETRY_SECONDS
-        while True:
-            address = self._default_node
-            try:
-                if not self._is_open:
-                    await self._open()
-                if self._leaders and time.monotonic() >= self._check_due:
-                    await self._avoid_unreachable()
-                    address = self._default_node
-                if slot is not None and self._leaders:
-                    address = self._leaders[slot]
-                return await send(self._client(address))
-            except OutcomeUnknown:
-                self._avoid(address)
-                if not is_read:
-                    raise unknown_outcome() from None
-                reason = "The connection to the node was lost"
-            except AuthenticationError:
-                raise Problem(
-                    503, "The node rejected the password that `respkv http` uses"
-                ) from None
-            except MovedError as error:
-                slot = error.slot_id
-                self._leaders[slot] = (error.host or address[0], error.port)
-                reason = "The leader of this key keeps changing"
-                if time.monotonic() < deadline:
-                    continue
-            except (ClusterDownError, TryAgainError):
-                reason = "The key's partition has no leader"
-            except BusyLoadingError as error:
-                reason = loading_reason(error)
-            except (ConnectionError, TimeoutError, OSError):
-                self._avoid(address)
-                reason = "No node is reachable"
-            except ResponseError:
-                raise
-            except RedisError as error:
-                reason = str(error)
-            if time.monotonic() > deadline:
-                raise unavailable(reason)
-            await asyncio.sleep(PAUSE_SECONDS)
-
-    def _slot_of(self, argv: list[bytes]) -> int | None:
-        """Return the slot of the first key; None without keys or outside cluster mode."""
-        if self._is_open and not self.is_cluster:
-            return None
+        answered: list[Any] = []
+        slot = None
         try:
-            keys = keys_of(resolve(argv), argv)
-        except CommandError:  # let the node report the error
-            return None
-        return slot_of(keys[0]) if keys else None
-
-    def _client(self, address: Address) -> Redis:
-        client = self._clients.get(address)
-        if client is None:
-            pool = BlockingConnectionPool(
-                connection_class=OutcomeAwareConnection,
-                max_connections=CONNECTIONS_MAX,
-                client_name=CLIENT_NAME,
-                timeout=RETRY_SECONDS,
-                host=address[0],
-                port=address[1],
-                credentials=self.credentials,
-                tls=self.tls,
-                socket_timeout=REPLY_TIMEOUT_SECONDS,
-                socket_connect_timeout=CONNECT_SECONDS,
-                retry=Retry(ConstantBackoff(0), 0),
-                protocol=2,
-            )
-            client = self._clients[address] = Redis.from_pool(pool)
-            client.response_callbacks.clear()
-        return client
-
-    async def _avoid_unreachable(self) -> None:
-        """Stop sending requests to nodes that the cluster reports as unreachable.
-
-        A frozen node accepts connections, so a request to it would wait for `REPLY_TIMEOUT_SECONDS`.
-        """
-        self._check_due = time.monotonic() + REACHABLE_CHECK_SECONDS
-        asked = self._default_node
-        listed = await self.try_node(REACHABLE_TIMEOUT_SECONDS, *asked, "RESPKV.CLUSTER", "NODES")
-        if listed is None:
-            return
-        nodes = parse_cluster_nodes(listed.decode())
-        down = {(node["host"] or asked[0], node["port"]) for node in nodes if not node["up"]}
-        if not down.isdisjoint(self._leaders):  # `asked` redirects to the new leaders
-            self._leaders = [asked if each in down else each for each in self._leaders]
-
-    def _avoid(self, address: Address) -> None:
-        """Route a failed node's requests to another node, which will redirect them."""
-        known = [*dict.fromkeys([(self.host, self.port), *self._leaders])]
-        others = [each for each in known if each != address]
-        if not others:
-            return
-        other = others[0] if address not in known else known[known.index(address) - 1]
-        if self._default_node == address:
-            self._default_node = other
-        self._leaders = [other if each == address else each for each in self._leaders]
-
-    async def _open(self) -> None:
-        """Detect cluster mode and load the slot map, once."""
-        async with self._opening:
-            if self._is_open:
-                return
-            client: Any = self._client((self.host, self.port))
-            try:
-                info = await client.execute_command(b"INFO", b"cluster")
-                if b"cluster_enabled:1" in info:
-                    leaders: list[Address] = [(self.host, self.port)] * SLOTS
-                    for first, last, leader, *_ in await client.execute_command(
-                        b"CLUSTER", b"SLOTS"
+            while True:
+                address, is_sent = topology.default_node, False
+                try:
+                    if time.monotonic() >= topology.refresh_due:
+                        await topology.refresh(self.pool)
+                    if slot is None and topology.is_cluster:
+                        slot = _slot_of(commands)
+                    address, is_sent = topology.node_for(slot), True
+                    replies = await self.pool.exchange(address, commands, is_atomic)
+                except OSError as error:
+                    topology.avoid(address)
+                    if is_sent and isinstance(error, OutcomeUnknown) and _may_write(commands):
+                        raise unknown_outcome() from None
+                    await _pause(deadline, unavailable("No node is reachable"))
+                    continue
+                # Only refusals at the end are retried: any other would run out of order.
+                done = len(replies)
+                while done and isinstance(last := replies[done - 1], ResponseError):
+                    argv = commands[done - 1]
+                    if not (
+                        is_atomic or is_own_script or await self._is_from_node(address, argv, last)
                     ):
-                        address = (leader[0].decode() or self.host, leader[1])
-                        leaders[first : last + 1] = [address] * (last + 1 - first)
-                    self._leaders = leaders
-                    self.is_cluster = True
-            except OutcomeUnknown as error:  # the caller's command has not been sent yet
-                raise ConnectionError(str(error)) from error
-            self._is_open = True
+                        replies[done - 1] = ScriptError(str(last))
+                        break
+                    if not is_transient(last, _may_write(commands if is_atomic else [argv])):
+                        break
+                    done -= 1
+                answered += replies[:done]
+                if done == len(replies):
+                    return answered
+                commands, refusal = commands[done:], replies[done]
+                if str(refusal).startswith("MOVED ") and time.monotonic() < deadline:
+                    slot = topology.follow(str(refusal), address)
+                else:
+                    await _pause(deadline, unavailable(_reason_of(refusal)))
+        except Problem as problem:
+            return answered + [problem] * len(commands)
+
+    async def _is_from_node(self, address: Address, argv: Argv, error: ResponseError) -> bool:
+        """Return False if an error that describes the node's state may come from a script.
+
+        A script can write, and then return any text. The error counts as the node's only if an
+        empty script on the same keys gets the same one.
+        """
+        empty = _EMPTY_SCRIPTS.get(argv[0].upper())
+        if empty is None or not str(error).startswith(NODE_STATE_CODES):
+            return True
+        try:
+            (reply,) = await self.pool.exchange(address, [[argv[0], empty, *argv[2:]]])
+        except (OSError, Problem):
+            return False
+        return isinstance(reply, ResponseError) and str(reply) == str(error)
+
+    def _groups(self, commands: list[Argv]) -> Iterator[list[Argv]]:
+        """Split a pipeline into the parts that a node runs in order."""
+
+        def partition_of(argv: Argv) -> object:
+            slot = _slot_of([argv]) if self.topology.is_cluster else 0
+            return object() if slot is None else self.topology.partition_of(slot)
+
+        for first in range(0, len(commands), GROUP_COMMANDS_MAX):
+            for _, group in groupby(commands[first : first + GROUP_COMMANDS_MAX], partition_of):
+                yield list(group)
 
 
-def _words(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
+def not_sent() -> Problem:
+    """Return the error for the commands of a pipeline that follow a `Problem`."""
+    return Problem(503, "Not run, because an earlier command of the request got no reply")
+
+
+async def _pause(deadline: float, problem: Problem) -> None:
+    """Wait before another attempt, or raise `problem` if the deadline has passed."""
+    if time.monotonic() > deadline:
+        raise problem
+    await asyncio.sleep(PAUSE_SECONDS)
+
+
+def _words(argv: Sequence[Word]) -> Argv:
     return [word if isinstance(word, bytes) else str(word).encode() for word in argv]
 
 
-def loading_reason(error: BusyLoadingError) -> str:
-    """Return why a node replies with LOADING: it reads its data, or waits for other nodes."""
-    _, waits, what = str(error).partition("this node waits ")
-    return f"The node waits {what}" if waits else "The node is still loading its data"
+def _slot_of(commands: list[Argv]) -> int | None:
+    """Return the slot of the first key, if there is one."""
+    for argv in commands:
+        try:
+            if keys := keys_of(resolve(argv), argv):
+                return slot_of(keys[0])
+        except CommandError:  # the node will report it
+            pass
+    return None
+
+
+def _may_write(commands: list[Argv]) -> bool:
+    try:  # even a read-only script can publish
+        return any(
+            not resolve(argv).flags & READONLY or argv[0].upper() in _EMPTY_SCRIPTS
+            for argv in commands
+        )
+    except CommandError:
+        return True
+
+
+def _reason_of(refusal: ResponseError) -> str:
+    text = str(refusal)
+    if text.startswith("LOADING "):
+        _, waits, what = text.partition("this node waits ")
+        return f"The node waits {what}" if waits else "The node is still loading its data"
+    if text.startswith("MOVED "):
+        return "The leader of this key keeps changing"
+    return "The key's partition has no leader"

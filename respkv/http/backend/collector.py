@@ -20,7 +20,7 @@ from respkv.cluster.info_parser import (
     parse_partitions,
 )
 from respkv.cluster.view import first_slot
-from respkv.http.backend.client import Nodes
+from respkv.http.backend.monitor import Monitor
 from respkv.http.backend.overview import Backup, Event, FollowerRow, NodeRow, Overview, PartitionRow
 from respkv.keyspace.slots import SLOTS
 
@@ -94,7 +94,7 @@ class NodeInfo:
 class Collector:
     """Polls the nodes on demand and caches the latest overview."""
 
-    def __init__(self, nodes: Nodes, is_dev: bool = False) -> None:
+    def __init__(self, nodes: Monitor, is_dev: bool = False) -> None:
         self.due = 0.0  # monotonic time at which the cached overview expires
         self.ring_ids: dict[str, str] = {}  # node id -> the id that determines its ring tokens
         self._nodes = nodes

@@ -1,20 +1,19 @@
 """Runs arbitrary Redis commands over shared connections: validation, fan-out and pipelining."""
 
 import re
-from collections.abc import Awaitable, Callable
 from functools import partial
+from itertools import groupby
 from typing import Any, Final
 
-from redis.exceptions import ClusterCrossSlotError
+from redis.exceptions import ResponseError
 
-from respkv.commands.table import READONLY, keys_of, resolve
-from respkv.errors import CommandError
-from respkv.http.backend.client import Nodes
+from respkv.commands.table import Argv
+from respkv.http.backend.client import Nodes, not_sent
+from respkv.http.backend.connection import checked
 from respkv.http.backend.key_order import in_order
-from respkv.http.problems import Problem, unknown_outcome
+from respkv.http.problems import Problem
 
-WORDS_MAX: Final = 1_000_000
-_NAME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9_.-]*")  # redis-py would split a name with a space
+_NAME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9_.-]*")
 
 _MESSAGES: Final = "it needs a persistent connection; use a Redis client"
 _TRANSACTION: Final = "send the whole transaction to POST /upstash/multi-exec, or use EVAL"
@@ -32,7 +31,7 @@ _REFUSED: Final = {
     **dict.fromkeys(
         (
             b"BLPOP", b"BRPOP", b"BLMOVE", b"BLMPOP", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX",
-            b"BZMPOP", b"WAIT",
+            b"BZMPOP", b"WAIT", b"WAITAOF",
         ),
         _WAITS,
     ),
@@ -47,19 +46,12 @@ _REFUSED: Final = {
 }  # fmt: skip
 # Multi-key commands that can be split by key, because their replies are counts that add up.
 _COUNTS: Final = frozenset((b"DEL", b"UNLINK", b"EXISTS", b"TOUCH"))
+_PER_NODE: Final = frozenset((b"SCAN", b"DBSIZE", b"KEYS", b"SCRIPT"))
+_SPLIT_IN_CLUSTER: Final = _COUNTS | _PER_NODE | {b"MGET"}
 
 
-def words_of(command: Any, from_object: Callable[[Any], bytes] | None = None) -> list[bytes]:
-    """Convert a JSON array to an argv; `from_object` converts the non-scalar arguments.
-
-    Raises:
-        Problem: the array is not a command, or the command is not supported over HTTP.
-    """
-    if not isinstance(command, list) or not command:
-        raise Problem(400, 'Send a command as an array, such as ["SET", "greeting", "hello"]')
-    if len(command) > WORDS_MAX:
-        raise Problem(400, f"A command can have at most {WORDS_MAX:,} arguments")
-    words = [_word(argument, from_object) for argument in command]
+def check_supported(words: Argv) -> None:
+    """Raise a `Problem` unless the command can run on a shared connection."""
     if not _NAME.fullmatch(words[0]):
         raise Problem(400, "The first element must be just the command name, such as GET")
     name = words[0].upper()
@@ -67,57 +59,57 @@ def words_of(command: Any, from_object: Callable[[Any], bytes] | None = None) ->
     if reason is None and len(words) > 1:
         reason = _REFUSED.get(b"%b %b" % (name, words[1].upper()))
     if name in (b"XREAD", b"XREADGROUP"):
-        options = [word.upper() for word in words]
+        names_end = 4 if len(words) > 1 and words[1].upper() == b"GROUP" else 1
+        options = [word.upper() for word in words[names_end:]]
         end = options.index(b"STREAMS") if b"STREAMS" in options else len(options)
         reason = f"with BLOCK {_WAITS}" if b"BLOCK" in options[:end] else None
     if reason is not None:
         raise Problem(400, f"{name.decode()} is not supported over HTTP: {reason}")
-    return words
 
 
-def _word(argument: Any, from_object: Callable[[Any], bytes] | None) -> bytes:
-    if isinstance(argument, str):
-        try:
-            return argument.encode()
-        except UnicodeEncodeError:
-            raise Problem(400, "An argument contains an unpaired surrogate") from None
-    if isinstance(argument, bool):
-        return b"true" if argument else b"false"
-    if isinstance(argument, int | float):
-        return repr(argument).encode()
-    if from_object is not None:
-        return from_object(argument)
-    raise Problem(400, "Command arguments must be strings or numbers")
-
-
-async def run(nodes: Nodes, words: list[bytes]) -> Any:
+async def run(nodes: Nodes, words: Argv) -> Any:
     """Run a command, fanning it out to several nodes if necessary, and return the reply.
 
     Raises:
         Problem, ResponseError: as `Nodes.call`.
     """
-    if (
-        words[0].upper() in (b"SCAN", b"DBSIZE", b"KEYS", b"SCRIPT")
-        and await nodes.is_cluster_mode()
-    ):
-        return await _run_on_all(nodes, words[0].upper(), words)
+    name = words[0].upper()
+    if name == b"SCAN":
+        for at in range(2, len(words), 2):
+            if words[at].upper() == b"WITHTYPE":
+                return await _scan_with_types(nodes, words[:at] + words[at + 1 :])
+        return await _scan(nodes, words)
+    if name in _PER_NODE and await nodes.is_cluster_mode():
+        return _combined(words, await nodes.call_all(words))
     try:
-        return await (nodes.read if _is_read(words) else nodes.call)(*words)
-    except ClusterCrossSlotError:
-        name = words[0].upper()
-        if name == b"MGET":
-            replies = await in_order([(key, partial(nodes.read, name, key)) for key in words[1:]])
-            return [reply[0] for reply in replies]
-        if name in _COUNTS:
-            return await _count(nodes, name, words[1:])
-        raise
+        return await nodes.call(*words)
+    except ResponseError as error:
+        if name not in _SPLIT_IN_CLUSTER or not str(error).startswith("CROSSSLOT"):
+            raise
+    if name == b"MGET":
+        return [reply[0] for reply in await _for_each_key(nodes, name, words[1:])]
+    return await _count(nodes, name, words[1:])
 
 
-def _is_read(words: list[bytes]) -> bool:
-    try:
-        return bool(resolve(words).flags & READONLY)
-    except CommandError:
-        return False
+async def run_all(nodes: Nodes, commands: list[Argv]) -> list[Any]:
+    """Run commands like `run`, in order; return replies and errors as `Nodes.pipeline` does."""
+    alone = _SPLIT_IN_CLUSTER if await nodes.is_cluster_mode() else {b"SCAN"}
+    replies: list[Any] = []
+    for is_alone, group in groupby(commands, lambda words: words[0].upper() in alone and object()):
+        try:
+            if is_alone:
+                replies.append(await run(nodes, next(group)))
+            else:
+                replies += await nodes.pipeline(list(group))
+        except (ResponseError, Problem) as error:
+            replies.append(error)
+        if isinstance(replies[-1], Problem):
+            break
+    return replies + [not_sent()] * (len(commands) - len(replies))
+
+
+async def _for_each_key(nodes: Nodes, name: bytes, keys: list[bytes]) -> list[Any]:
+    return await in_order([(key, partial(nodes.call, name, key)) for key in keys])
 
 
 async def _count(nodes: Nodes, name: bytes, keys: list[bytes]) -> int:
@@ -125,29 +117,42 @@ async def _count(nodes: Nodes, name: bytes, keys: list[bytes]) -> int:
     for key in keys:
         try:
             done += await nodes.call(name, key)
-        except Problem as problem:
-            if done and problem.status == 503:
-                raise unknown_outcome() from None  # partially applied
+        except (Problem, ResponseError):
+            if done and name in (b"DEL", b"UNLINK"):
+                raise Problem(
+                    504, f"{name.decode()} failed after deleting {done} of the keys. Send it again"
+                ) from None
             raise
     return done
 
 
-async def _run_on_all(nodes: Nodes, name: bytes, words: list[bytes]) -> Any:
-    """Fan out a command that each cluster node answers only for its own keys."""
-    if name == b"SCAN":
-        return await _scan(nodes, words)
-    replies = await nodes.call_all(*words)
-    if name == b"DBSIZE":
+def _combined(words: Argv, replies: list[Any]) -> Any:
+    """Merge the replies to a command that each cluster node answers only for itself."""
+    name = [word.upper() for word in words[:2]]
+    if name == [b"SCRIPT", b"KILL"] and b"OK" in replies:
+        return b"OK"
+    replies = [checked(reply) for reply in replies]
+    if name[0] == b"DBSIZE":
         return sum(replies)
-    if name == b"KEYS":
+    if name[0] == b"KEYS":
         return [key for reply in replies for key in reply]
+    if name == [b"SCRIPT", b"EXISTS"]:
+        return [min(flags) for flags in zip(*replies, strict=True)]
     return replies[0]
 
 
-async def _scan(nodes: Nodes, words: list[bytes]) -> Any:
+async def _scan_with_types(nodes: Nodes, words: Argv) -> Any:
+    """Run Upstash's SCAN WITHTYPE, in whose reply each key is followed by its type."""
+    cursor, keys = await _scan(nodes, words)
+    pairs = zip(keys, await _for_each_key(nodes, b"TYPE", keys), strict=True)
+    return [cursor, [word for pair in pairs if pair[1] != b"none" for word in pair]]
+
+
+async def _scan(nodes: Nodes, words: Argv) -> Any:
     """Scan partition by partition; the cursor is position * partitions + partition."""
-    if len(words) < 2 or not re.fullmatch(rb"[0-9]{1,19}", words[1]):
-        return await nodes.call(*words)  # let the node report the error
+    has_cursor = len(words) > 1 and re.fullmatch(rb"[0-9]{1,19}", words[1])
+    if not has_cursor or not await nodes.is_cluster_mode():
+        return await nodes.call(*words)
     partitions = await nodes.partitions()
     position, partition = divmod(int(words[1]), partitions)
     next_position, keys = await nodes.scan(partition, position, *words[2:])
@@ -155,26 +160,3 @@ async def _scan(nodes: Nodes, words: list[bytes]) -> Any:
         next_position * partitions + partition if next_position else (partition + 1) % partitions
     )
     return [b"%d" % following, keys]
-
-
-async def run_all(
-    commands: list[list[bytes]], each: Callable[[list[bytes]], Awaitable[Any]]
-) -> list[Any]:
-    """Run a pipeline with the same effect as running its commands in order.
-
-    Consecutive single-key commands run concurrently, in order per key, so that writes share fsyncs.
-    """
-    results: list[Any] = []
-    together: list[tuple[bytes, Callable[[], Awaitable[Any]]]] = []
-    for words in commands:
-        try:
-            keys = keys_of(resolve(words), words)
-        except CommandError:
-            keys = []
-        if len(keys) != 1:
-            results += await in_order(together)
-            together = []
-            results.append(await each(words))
-        else:
-            together.append((keys[0], partial(each, words)))
-    return results + await in_order(together)

@@ -9,12 +9,16 @@ import time
 from dataclasses import dataclass
 from typing import Any, Final
 
-from redis.exceptions import NoScriptError, ResponseError
+from redis.exceptions import ResponseError
 
 from respkv.http.backend.client import RETRY_SECONDS, Nodes
-from respkv.http.json_values import patched, tag_and_members, value_member
-from respkv.http.offload import offload
-from respkv.http.problems import Problem, unavailable
+from respkv.http.backend.connection import checked
+from respkv.http.codec.offload import offload
+from respkv.http.codec.values import patched, tag_and_members, value_member
+from respkv.http.preconditions import ALWAYS, Conditions
+from respkv.http.problems import Problem, is_denial, unavailable
+
+DENIED_SECONDS: Final = 60.0  # for which `put` avoids its script after the ACL has denied it
 
 # The command that reads a whole container, by type. Must match `_TAG`.
 _ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
@@ -25,7 +29,7 @@ _ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
     "stream": ("XRANGE", "-", "+"),
 }
 
-# The Lua function `tag` must agree with `tag_of` and `json_values.tag_and_members`.
+# The Lua function `tag` must agree with `tag_of` and `values.tag_and_members`.
 _TAG: Final = """
 local kind = redis.call('TYPE', KEYS[1]).ok
 local function spelled(items)
@@ -57,7 +61,7 @@ local there = kind ~= 'none'
 if ARGV[1] ~= '' or ARGV[2] ~= '' then
   local now = there and tag()
   local function holds(tags)
-    return there and (tags == '*' or string.find(tags, now, 1, true) ~= nil)
+    return there and (tags == '*' or string.find(' ' .. tags .. ' ', ' ' .. now .. ' ', 1, true) ~= nil)
   end
   if (ARGV[1] ~= '' and not holds(ARGV[1])) or (ARGV[2] ~= '' and holds(ARGV[2])) then
     return there and -1 or -2
@@ -79,33 +83,15 @@ class Script:
     async def run(self, nodes: Nodes, key: bytes, *arguments: bytes | str | int) -> Any:
         """Run the script on one key; raises the same errors as `Nodes.call`."""
         try:
-            return await nodes.call("EVALSHA", self._hash, 1, key, *arguments)
-        except NoScriptError:
-            return await nodes.call("EVAL", self._source, 1, key, *arguments)
+            return await nodes.call("EVALSHA", self._hash, 1, key, *arguments, is_own_script=True)
+        except ResponseError as error:
+            if not str(error).startswith("NOSCRIPT"):
+                raise
+        return await nodes.call("EVAL", self._source, 1, key, *arguments, is_own_script=True)
 
 
 _write: Final = Script(_WRITE)
-
-
-@dataclass(frozen=True, slots=True)
-class Conditions:
-    """If-Match and If-None-Match: tags separated by spaces, "*" for any, "" for no condition."""
-
-    match: str = ""
-    none_match: str = ""
-
-    def hold(self, tag: str | None) -> bool:
-        """Return whether the preconditions hold; `tag` is None if the key does not exist."""
-        return (not self.match or self._names(self.match, tag)) and not (
-            self.none_match and self._names(self.none_match, tag)
-        )
-
-    @staticmethod
-    def _names(tags: str, tag: str | None) -> bool:
-        return tag is not None and (tags == "*" or tag in tags.split())
-
-
-ALWAYS: Final = Conditions()
+_IF_MISSING: Final = Conditions(none_match="*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,17 +116,20 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
     """Return a key's value, or None if the key does not exist."""
     while True:
         try:
-            data = await nodes.read("GET", key)
+            data = await nodes.call("GET", key)
         except ResponseError as error:
             if not str(error).startswith("WRONGTYPE"):
                 raise
         else:
             return None if data is None else Stored("string", tag_of(data), data)
-        kind = (await nodes.read("TYPE", key)).decode()
+        kind = (await nodes.call("TYPE", key)).decode()
         if kind in _ITEMS:
             name, *arguments = _ITEMS[kind]
-            now, items = await nodes.read_atomically(("TYPE", key), (name, key, *arguments))
-            if now.decode() == kind:  # otherwise the type changed meanwhile: retry
+            items, now = await nodes.pipeline([(name, key, *arguments), ("TYPE", key)])
+            if isinstance(items, ResponseError) and str(items).startswith("WRONGTYPE"):
+                continue
+            # Otherwise the key was deleted or replaced meanwhile: only a stream can be empty.
+            if checked(items) or checked(now).decode() == kind == "stream":
                 encoded = await offload(tag_and_members, kind, items)
                 return Stored(kind, encoded[:40].decode(), encoded[40:])
 
@@ -153,21 +142,54 @@ async def put(
     Raises:
         Problem: a precondition failed; also the errors of `Nodes.call`.
     """
-    existed = await _write.run(
-        nodes, key, conditions.match, conditions.none_match, "SET", data, *_expiry(ttl_ms)
-    )
+    if conditions is ALWAYS and time.monotonic() < nodes.scripts_denied_until:
+        return await _put_without_script(nodes, key, data, ttl_ms)
+    if conditions == _IF_MISSING:
+        return await create(nodes, key, data, ttl_ms, conditions)
+    try:
+        existed = await _write.run(
+            nodes, key, conditions.match, conditions.none_match, "SET", data, *_expiry(ttl_ms)
+        )
+    except ResponseError as error:
+        if conditions is not ALWAYS or not is_denial(error):
+            raise
+        is_new = await _put_without_script(nodes, key, data, ttl_ms)
+        nodes.scripts_denied_until = time.monotonic() + DENIED_SECONDS
+        return is_new
     if existed < 0:
         raise _precondition_failed(conditions, existed == -1)
     return not existed
 
 
-async def create(nodes: Nodes, key: bytes, data: bytes, ttl_ms: int = 0) -> bool:
-    """Store a string if the key does not exist, and return whether it was stored."""
-    return await nodes.call("SET", key, data, "NX", *_expiry(ttl_ms)) is not None
+async def _put_without_script(nodes: Nodes, key: bytes, data: bytes, ttl_ms: int) -> bool:
+    """Store a string with no permission but SET. A new key takes a second round trip."""
+    while await nodes.call("SET", key, data, "XX", *_expiry(ttl_ms)) is None:
+        if await create(nodes, key, data, ttl_ms):
+            return True
+    return False
+
+
+async def create(
+    nodes: Nodes, key: bytes, data: bytes, ttl_ms: int = 0, conditions: Conditions = ALWAYS
+) -> bool:
+    """Store a string if the key does not exist, and return whether it was stored.
+
+    Raises:
+        Problem: a precondition failed; also the errors of `Nodes.call`.
+    """
+    if not conditions.match and await nodes.call("SET", key, data, "NX", *_expiry(ttl_ms)):
+        return True
+    if conditions == _IF_MISSING:
+        raise _precondition_failed(conditions, True)
+    if conditions is not ALWAYS:
+        stored = await read(nodes, key)
+        if not conditions.hold(stored.tag if stored else None):
+            raise _precondition_failed(conditions, stored is not None)
+    return False
 
 
 async def merge(
-    nodes: Nodes, key: bytes, patch: Any, ttl_ms: int = 0, conditions: Conditions = ALWAYS
+    nodes: Nodes, key: bytes, patch: bytes, ttl_ms: int = 0, conditions: Conditions = ALWAYS
 ) -> Stored:
     """Apply a merge patch (RFC 7396) to a key with compare-and-set, and return the result.
 

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from respkv.http.problems import Problem, refused
+from respkv.http.problems import refused
 from respkv.http.routes import kv
 
 _BY_METHOD: Final[dict[str, Callable[[Request], Awaitable[Response]]]] = {
@@ -28,7 +28,7 @@ class KvFastPath:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Handle `/kv/KEY`, and pass other requests on to the router."""
+        """Handle `/kv/KEY`, and pass other requests on to the router. May raise a `Problem`."""
         if (
             scope["type"] != "http"
             or not scope["path"].startswith("/kv/")
@@ -38,8 +38,6 @@ class KvFastPath:
             return
         try:
             response = await _BY_METHOD[scope["method"]](Request(scope, receive, send))
-        except Problem as problem:
-            response = problem.response()
         except ResponseError as error:
             response = refused(error).response()
         await response(scope, receive, send)

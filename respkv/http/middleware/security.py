@@ -1,64 +1,49 @@
-"""Access control: password authentication, protected mode, CSRF and DNS rebinding protection."""
+"""Access control: authentication, protected mode, CSRF and DNS rebinding protection."""
 
-import asyncio
-import base64
-import binascii
 import ipaddress
 import re
-from typing import Any, Final
+from functools import lru_cache
+from typing import Final
 
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from respkv.http.credentials import Credentials, hash_password
+from respkv.http.middleware.authentication import authenticate, query_token
 from respkv.http.problems import Problem, refuse
 
-PUBLIC_PATHS: Final = ("/health/",)  # load balancers and kubelets send no password
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
 _PORT: Final = re.compile(r":[0-9]*$")
 
 
 class AccessGuard:
-    """ASGI middleware that applies the access checks to every route except the health probes."""
+    """ASGI middleware that checks a request, and puts its user's client into `scope["user"]`."""
 
-    def __init__(self, app: ASGIApp, credentials: Credentials, protected: bool) -> None:
+    def __init__(self, app: ASGIApp, protected: bool) -> None:
         self._app = app
-        self._credentials = credentials
         self._protected = protected
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass the request on, or refuse it with 401 or 403."""
-        if scope["type"] != "http" or scope["path"].startswith(PUBLIC_PATHS):
-            await self._app(scope, receive, send)
-            return
-        request, credentials = Request(scope), self._credentials
-        password = _password_of(request)
-        hashed = hash_password(password) if password else ""
-        task: Any = asyncio.current_task()
-        credentials.requests[task] = hashed  # before the check, which a change may overtake
+        """Pass the request on, or refuse it. Also responds to the problems of inner middleware."""
         try:
-            try:
-                self._check(request, hashed)
-            except Problem as problem:
-                await refuse(problem, scope, receive, send)
-            else:
-                await self._app(scope, receive, send)
-        except asyncio.CancelledError:
-            if credentials.accepts(hashed):  # otherwise `Credentials.replace` has ended it
-                raise
-        finally:
-            del credentials.requests[task]
+            if scope["type"] == "http" and not _is_public(scope["path"]):
+                await self._check(Request(scope))
+            await self._app(scope, receive, send)
+        except Problem as problem:
+            await refuse(problem, scope, receive, send)
 
-    def _check(self, request: Request, hashed: str) -> None:
-        _refuse_cross_site(request)
-        if self._credentials.hashes:
-            if not self._credentials.accepts(hashed):
-                raise Problem(
-                    401,
-                    "Send the node's password with Basic (any user name) or Bearer authentication",
-                    {"WWW-Authenticate": 'Basic realm="respkv", charset="UTF-8"'},
-                )
-            return
+    async def _check(self, request: Request) -> None:
+        if _is_cross_site(request):
+            raise Problem(
+                403,
+                "Cross-site requests are not allowed. A reverse proxy must pass on the browser's "
+                "Host header, or set X-Forwarded-Host",
+            )
+        if request.scope["path"] != "/session" or request.method in SAFE_METHODS:
+            request.scope["user"] = await authenticate(request)
+        if await request.app.state.users.is_unprotected():
+            self._check_without_password(request)
+
+    def _check_without_password(self, request: Request) -> None:
         # Not `request.url`: it substitutes this server's address for a Host that it cannot parse.
         if not _is_address_or_local(request.headers.get("host", "localhost")):
             # DNS rebinding: a web page could make its own host name resolve to this machine.
@@ -70,36 +55,36 @@ class AccessGuard:
                 "Protected mode: without a password, only local clients are accepted. Set "
                 "requirepass, or protected-mode no if this port is on a trusted network",
             )
+        if query_token(request) is not None and "Mozilla" in request.headers.get("user-agent", ""):
+            # Any token would do, and over plain HTTP nothing marks an image as cross-site.
+            raise Problem(403, "Browsers can use _token only with a password; set requirepass")
 
 
-def _refuse_cross_site(request: Request) -> None:
-    """Refuse cross-site browser requests, except for plain navigation.
-
-    Raises:
-        Problem: the request is cross-site.
-    """
-    origin = request.headers.get("origin")
-    is_own = origin is None or origin == f"{request.url.scheme}://{request.headers.get('host')}"
-    site = request.headers.get("sec-fetch-site", "none")
-    is_navigation = (
-        request.method in SAFE_METHODS and request.headers.get("sec-fetch-mode") == "navigate"
-    )
-    if not is_own or (site not in ("none", "same-origin") and not is_navigation):
-        raise Problem(403, "Cross-site requests are not allowed")
+def _is_public(path: str) -> bool:
+    """Probes send no password, and the dashboard's files include its login page."""
+    return path == "/" or path.startswith(("/health/", "/dashboard/"))
 
 
-def _password_of(request: Request) -> bytes:
-    kind, _, given = request.headers.get("authorization", "").partition(" ")
-    if kind.lower() == "bearer":
-        return given.strip().encode()
-    if kind.lower() == "basic":
-        try:
-            return base64.b64decode(given.strip(), validate=True).partition(b":")[2]
-        except binascii.Error:
-            return b""
-    return b""
+def _is_cross_site(request: Request) -> bool:
+    """Return whether another site made a browser send this, other than by a harmless link."""
+    headers = request.headers
+    site = headers.get("sec-fetch-site")  # sent only over HTTPS and to localhost
+    if site == "same-origin":
+        return False
+    if site not in (None, "none"):
+        is_link = request.method in SAFE_METHODS and headers.get("sec-fetch-mode") == "navigate"
+        if not is_link or query_token(request) is not None:
+            return True
+    origin = headers.get("origin")
+    # Another site can add X- headers only after a CORS preflight, which is never granted.
+    if origin is None or headers.get("x-requested-with") == "fetch":
+        return False
+    # The scheme is not compared, because a proxy may have ended TLS.
+    hosts = headers.get("host", ""), headers.get("x-forwarded-host", "").partition(",")[0]
+    return origin.partition("://")[2].lower() not in [host.lower() for host in hosts if host]
 
 
+@lru_cache(maxsize=64)
 def _is_loopback(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
@@ -107,6 +92,7 @@ def _is_loopback(host: str) -> bool:
         return False
 
 
+@lru_cache(maxsize=64)
 def _is_address_or_local(host_header: str) -> bool:
     host = _PORT.sub("", host_header.lower())
     if host == "localhost" or host.endswith(".localhost"):

@@ -1,20 +1,20 @@
 """`POST /command`: any Redis command."""
 
-from typing import Any, Final
+from typing import Final
 
 from fastapi import APIRouter
 from starlette.requests import Request
 from starlette.responses import Response
 
 from respkv.http.backend import commands
-from respkv.http.json_values import from_base64, reply
-from respkv.http.offload import offload
-from respkv.http.problems import Problem
+from respkv.http.codec.bodies import command_of_body
+from respkv.http.codec.offload import offload
+from respkv.http.codec.values import reply
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
     body,
-    json_of,
+    json_body,
     json_response,
     nodes_of,
     options_of,
@@ -62,15 +62,7 @@ async def run_command(request: Request) -> Response:
     dedicated connection, such as SUBSCRIBE, MULTI and BLPOP, are refused.
     """
     options_of(request)
-    words = commands.words_of(await json_of(request), _from_object)
+    words = await offload(command_of_body, await json_body(request))
+    commands.check_supported(words)
     result = await commands.run(nodes_of(request), words)
     return Response(await offload(reply, result), media_type=JSON)
-
-
-def _from_object(argument: Any) -> bytes:
-    if isinstance(argument, dict) and argument.keys() == {"base64"}:
-        try:
-            return from_base64(argument["base64"])
-        except ValueError as error:
-            raise Problem(400, str(error)) from None
-    raise Problem(400, 'An argument must be a string, a number or {"base64": "..."}')

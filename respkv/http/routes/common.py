@@ -1,6 +1,5 @@
 """Helpers for routes: parsing of paths, queries, headers and bodies, and OpenAPI descriptions."""
 
-import re
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote_from_bytes, unquote_to_bytes
@@ -11,12 +10,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from respkv.http.backend.client import Nodes
-from respkv.http.json_values import parse_body
 from respkv.http.problems import TITLES, Problem
 
-_TTL: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,3})?")
-_TAG: Final = re.compile(r"[0-9a-f]{40}")
-TTL_SECONDS_MAX: Final = 1_000_000_000
 JSON: Final = "application/json"
 
 
@@ -49,21 +44,32 @@ class PlainRoute(APIRoute):
 
 
 def nodes_of(request: Request) -> Nodes:
-    """Return the application's Redis client."""
-    nodes: Nodes = request.app.state.nodes
+    """Return the Redis client of the request's user."""
+    nodes: Nodes = request.scope["user"]
     return nodes
+
+
+async def require_info(request: Request) -> None:
+    """A dependency of the routes that show what the monitor has collected for all users."""
+    nodes = nodes_of(request)
+    await request.app.state.users.require(nodes, "+info", "INFO", "cluster")
+    nodes.topology.monitor.borrow(nodes.pool)
+
+
+async def require_admin(request: Request) -> None:
+    """A dependency of the routes that act on nodes without sending them a command."""
+    await request.app.state.users.require(nodes_of(request), "+cluster|meet", "RESPKV.SEMANTICS")
 
 
 def rest_of_path(request: Request, prefix: str) -> bytes:
     """Return the path after `prefix`, percent-decoded to bytes, which need not be UTF-8."""
     path = unquote_to_bytes(request.scope["raw_path"])
-    return path[len(request.scope.get("root_path", "") + prefix) :]
+    return path[len(prefix) :]
 
 
 def segments_of(request: Request) -> list[bytes]:
     """Return the path segments after the first one, each percent-decoded separately."""
-    first = 2 + request.scope.get("root_path", "").count("/")
-    return [unquote_to_bytes(each) for each in request.scope["raw_path"].split(b"/")[first:]]
+    return [unquote_to_bytes(each) for each in request.scope["raw_path"].split(b"/")[2:]]
 
 
 def path_of(key: bytes) -> str:
@@ -90,75 +96,28 @@ def options_of(request: Request, *known: str) -> dict[str, bytes]:
     return options
 
 
-def ttl_ms_of(ttl: bytes | str | None) -> int:
-    """Convert a TTL in seconds to milliseconds; 0 if none is given.
-
-    Raises:
-        Problem: the TTL is not a positive number within range.
-    """
-    if ttl is None:
-        return 0
-    shown = ttl.decode("latin-1") if isinstance(ttl, bytes) else ttl
-    if _TTL.fullmatch(shown):
-        ttl_ms = round(float(shown) * 1000)
-        if 0 < ttl_ms <= TTL_SECONDS_MAX * 1000:
-            return ttl_ms
-    raise Problem(
-        400, "ttl: expected a positive number of seconds up to a billion, such as 60 or 0.5"
-    )
-
-
-def tags_of(request: Request, header: str) -> str:
-    """Return the ETags of If-Match or If-None-Match, space-separated; "" without the header.
-
-    Quotes are optional, as JSON responses omit them. A tag that can never match becomes "-".
-    """
-    text = request.headers.get(header)
-    if text is None:
-        return ""
-    if text.strip() == "*":
-        return "*"
-    tags = []
-    for tag in map(str.strip, text.split(",")):
-        bare = tag.removeprefix("W/").strip('"')
-        # A weak tag never allows a write (RFC 9110, 13.1.1).
-        is_useless = not _TAG.fullmatch(bare) or (header == "If-Match" and tag.startswith("W/"))
-        tags.append("-" if is_useless else bare)
-    return " ".join(tags)
-
-
 def content_type(request: Request) -> str:
     """Return the media type of the body, or "" if none is given.
 
     Raises:
-        Problem: the body has a Content-Encoding.
+        Problem: the body has a Content-Encoding, or is only a part of the value.
     """
+    if "content-range" in request.headers:
+        raise Problem(400, "Send the whole value, without Content-Range")
     if request.headers.get("content-encoding", "identity").lower() != "identity":
         raise Problem(415, "Send the body without Content-Encoding")
     return request.headers.get("content-type", "").partition(";")[0].strip().lower()
 
 
-async def json_of(request: Request, *also: str) -> Any:
-    """Return the parsed JSON body; `also` lists further accepted media types.
+async def json_body(request: Request, *also: str) -> bytes:
+    """Return the body, for `offload` to parse; `also` lists further accepted media types.
 
     Raises:
-        Problem: the Content-Type is wrong, or the body is not JSON.
+        Problem: the Content-Type is wrong.
     """
     if content_type(request) not in (JSON, *also):
         raise Problem(415, f"Send JSON, with the header Content-Type: {JSON}")
-    return parsed(await request.body())
-
-
-def parsed(body: bytes) -> Any:
-    """Parse a request body as JSON.
-
-    Raises:
-        Problem: the body is not JSON.
-    """
-    try:
-        return parse_body(body)
-    except ValueError as error:
-        raise Problem(400, str(error)) from None
+    return await request.body()
 
 
 def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:

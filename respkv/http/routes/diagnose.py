@@ -11,7 +11,7 @@ from respkv.cluster.info_parser import parse_info, parse_info_value
 from respkv.http.backend.client import CLIENT_NAME, NODE_ERRORS, Nodes
 from respkv.http.backend.collector import MONITORING_COMMANDS
 from respkv.http.backend.overview import NodeRow
-from respkv.http.json_values import text_or_base64
+from respkv.http.codec.values import text_or_base64
 from respkv.http.problems import Problem, unavailable
 
 REPLY_TIMEOUT_SECONDS: Final = 3.0  # a slower node is left out
@@ -115,7 +115,7 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
     """Close a client connection, given the node ID and the client ID."""
     for row in await _nodes_up(request):
         if row["id"] == node:
-            nodes: Nodes = request.app.state.nodes
+            nodes: Nodes = request.scope["user"]
             try:
                 closed = await nodes.ask_node(
                     row["host"], row["port"], "CLIENT", "KILL", "ID", client
@@ -180,7 +180,7 @@ async def _nodes_up(request: Request) -> list[NodeRow]:
 
 async def _ask(request: Request, node: NodeRow, *argv: bytes | str | int) -> Any:
     """Return a node's reply, or None on an error or timeout."""
-    nodes: Nodes = request.app.state.nodes
+    nodes: Nodes = request.scope["user"]
     return await nodes.try_node(REPLY_TIMEOUT_SECONDS, node["host"], node["port"], *argv)
 
 

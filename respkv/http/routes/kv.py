@@ -8,18 +8,18 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from respkv.http.backend import store
-from respkv.http.backend.store import ALWAYS, Conditions
-from respkv.http.json_values import dumps, text_or_base64, value_of_body
-from respkv.http.offload import offload
+from respkv.http.codec.bodies import TTL_SECONDS_MAX, patch_of_body, ttl_ms_of, value_of_body
+from respkv.http.codec.offload import offload
+from respkv.http.codec.values import dumps, text_or_base64
+from respkv.http.preconditions import conditions_of
 from respkv.http.problems import Problem
 from respkv.http.routes.common import (
     JSON,
-    TTL_SECONDS_MAX,
     PlainRoute,
     body,
     content_type,
     empty_response,
-    json_of,
+    json_body,
     json_response,
     nodes_of,
     option,
@@ -27,8 +27,6 @@ from respkv.http.routes.common import (
     path_of,
     problems,
     rest_of_path,
-    tags_of,
-    ttl_ms_of,
 )
 
 router = APIRouter(route_class=PlainRoute, tags=["keys"])
@@ -93,7 +91,7 @@ _TAG: Final = "Entity tag of the value, for If-Match and If-None-Match"
     responses={
         200: json_response("The value", {"value": {"name": "Ada"}}, ETag=_TAG),
         304: empty_response("Not modified: the value matches If-None-Match", ETag=_TAG),
-        **problems(400, 401, 404, 412, 503),
+        **problems(400, 401, 403, 404, 412, 503),
     },
     openapi_extra={"parameters": [_KEY, _IF_NONE_MATCH, _IF_MATCH]},
 )
@@ -104,22 +102,17 @@ async def read_key(request: Request) -> Response:
     not UTF-8 is returned as `{"base64": ...}`.
     """
     options_of(request)
-    conditions = _conditions(request)
+    conditions = conditions_of(request.scope)
     stored = await store.read(nodes_of(request), rest_of_path(request, "/kv/"))
     if stored is None:
         raise store.missing()
     headers = _headers(stored.tag)
-    if conditions is not ALWAYS and not conditions.hold(stored.tag):
-        if not Conditions(conditions.match).hold(stored.tag):
-            raise Problem(412, "If-Match: the value has changed")
-        return Response(status_code=304, headers=headers)
+    if failure := conditions.failed_read(stored.tag, headers):
+        return failure
     media_type = _accepted(request.headers.get("accept", ""))
     if media_type != JSON and stored.kind == "string":
         return Response(stored.data, headers=headers, media_type=media_type)
     return Response(b"{%b}" % await stored.members(), headers=headers, media_type=JSON)
-
-
-router.head("/kv/{key:rest}", include_in_schema=False)(read_key)
 
 
 @router.put(
@@ -128,7 +121,7 @@ router.head("/kv/{key:rest}", include_in_schema=False)(read_key)
     responses={
         200: json_response("The key was replaced", {"key": "users/7", "created": False}, ETag=_TAG),
         201: json_response("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
-        **problems(400, 401, 412, 413, 415, 429, 503, 504),
+        **problems(400, 401, 403, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
         "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
@@ -142,8 +135,8 @@ async def put_key(request: Request) -> Response:
     To avoid lost updates, send the `ETag` that you read in `If-Match`.
     """
     key = rest_of_path(request, "/kv/")
-    ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
-    conditions = _conditions(request)
+    ttl_ms = _ttl_ms(request)
+    conditions = conditions_of(request.scope)
     data = await _value(request)
     is_new = await store.put(nodes_of(request), key, data, ttl_ms, conditions)
     return _stored(key, data, is_new)
@@ -155,16 +148,19 @@ async def put_key(request: Request) -> Response:
     status_code=201,
     responses={
         201: json_response("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
-        **problems(400, 401, 409, 413, 415, 429, 503, 504),
+        **problems(400, 401, 403, 409, 412, 413, 415, 429, 503, 504),
     },
-    openapi_extra={"parameters": [_KEY, _TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
+    openapi_extra={
+        "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
+        "requestBody": body(_VALUE, _VALUES, RAW),
+    },
 )
 async def create_key(request: Request) -> Response:
     """Create a key. The response is 409 if the key already exists."""
     key = rest_of_path(request, "/kv/")
-    ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
+    ttl_ms = _ttl_ms(request)
     data = await _value(request)
-    if not await store.create(nodes_of(request), key, data, ttl_ms):
+    if not await store.create(nodes_of(request), key, data, ttl_ms, conditions_of(request.scope)):
         raise Problem(409, "The key already exists. PUT replaces it, and PATCH modifies it")
     return _stored(key, data, True)
 
@@ -174,7 +170,7 @@ async def create_key(request: Request) -> Response:
     summary="Patch a JSON value",
     responses={
         200: json_response("The patched value", {"value": {"name": "Ada", "age": 36}}, ETag=_TAG),
-        **problems(400, 401, 404, 409, 412, 413, 415, 429, 503, 504),
+        **problems(400, 401, 403, 404, 409, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
         "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
@@ -189,12 +185,10 @@ async def patch_key(request: Request) -> Response:
     The time to live is preserved unless `ttl` is given.
     """
     key = rest_of_path(request, "/kv/")
-    ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
-    conditions = _conditions(request)
-    patch = await json_of(request, MERGE_PATCH)
-    if not isinstance(patch, dict) or patch.keys() != {"value"}:
-        raise Problem(400, 'Send {"value": ...} with the members to change')
-    stored = await store.merge(nodes_of(request), key, patch["value"], ttl_ms, conditions)
+    ttl_ms = _ttl_ms(request)
+    conditions = conditions_of(request.scope)
+    patch = await offload(patch_of_body, await json_body(request, MERGE_PATCH))
+    stored = await store.merge(nodes_of(request), key, patch, ttl_ms, conditions)
     return Response(b"{%b}" % await stored.members(), headers=_headers(stored.tag), media_type=JSON)
 
 
@@ -204,7 +198,7 @@ async def patch_key(request: Request) -> Response:
     status_code=204,
     responses={
         204: empty_response("The key was deleted"),
-        **problems(400, 401, 404, 412, 503, 504),
+        **problems(400, 401, 403, 404, 412, 503, 504),
     },
     openapi_extra={"parameters": [_KEY, _IF_MATCH, _IF_NONE_MATCH]},
 )
@@ -212,7 +206,7 @@ async def delete_key(request: Request) -> Response:
     """Delete a key of any type."""
     options_of(request)
     key = rest_of_path(request, "/kv/")
-    await store.delete(nodes_of(request), key, _conditions(request))
+    await store.delete(nodes_of(request), key, conditions_of(request.scope))
     return Response(status_code=204)
 
 
@@ -227,13 +221,13 @@ async def delete_key(request: Request) -> Response:
             Location="URL of the new key",
             ETag=_TAG,
         ),
-        **problems(400, 401, 413, 415, 429, 503, 504),
+        **problems(400, 401, 403, 413, 415, 429, 503, 504),
     },
     openapi_extra={"parameters": [_TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
 )
 async def add_key(request: Request) -> Response:
     """Store a value under a random UUID, and return that key."""
-    ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
+    ttl_ms = _ttl_ms(request)
     data = await _value(request)
     key = str(uuid.uuid4()).encode()
     if not await store.create(nodes_of(request), key, data, ttl_ms):
@@ -260,9 +254,11 @@ async def _value(request: Request) -> bytes:
     return await offload(value_of_body, data) if media_type == JSON else data
 
 
-def _conditions(request: Request) -> Conditions:
-    match, none_match = tags_of(request, "If-Match"), tags_of(request, "If-None-Match")
-    return Conditions(match, none_match) if match or none_match else ALWAYS
+def _ttl_ms(request: Request) -> int:
+    try:
+        return ttl_ms_of(options_of(request, "ttl").get("ttl"))
+    except ValueError as error:
+        raise Problem(400, str(error)) from None
 
 
 def _headers(tag: str) -> dict[str, str]:
@@ -280,7 +276,7 @@ def _stored(key: bytes, data: bytes, is_new: bool) -> Response:
     if is_new:
         headers["Location"] = path_of(key)
     result: dict[str, Any] = {"key": text_or_base64(key), "created": is_new}
-    return Response(dumps(result).encode(), 201 if is_new else 200, headers, JSON)
+    return Response(dumps(result), 201 if is_new else 200, headers, JSON)
 
 
 def _accepted(accept: str) -> str:

@@ -1,10 +1,9 @@
 """Multi-key routes: `GET /kv` lists keys, and `POST /kv:batch` reads and writes them."""
 
-import json
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from fastapi import APIRouter
 from redis.exceptions import ResponseError
@@ -14,22 +13,23 @@ from starlette.responses import Response
 from respkv.commands.common.glob import matcher
 from respkv.errors import CommandError
 from respkv.http.backend import store
-from respkv.http.backend.client import Nodes
+from respkv.http.backend.client import Nodes, not_sent
 from respkv.http.backend.key_order import in_order
-from respkv.http.backend.store import ALWAYS, Conditions
-from respkv.http.json_values import dumps, from_base64, text_or_base64, value_of_object
-from respkv.http.problems import Problem, refused
+from respkv.http.codec.bodies import ACTIONS, OPERATIONS_MAX, Operation, operations_of_body
+from respkv.http.codec.offload import offload
+from respkv.http.codec.values import dumps, text_or_base64
+from respkv.http.preconditions import ALWAYS, Conditions
+from respkv.http.problems import Problem, is_denial, refused
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
     body,
-    json_of,
+    json_body,
     json_response,
     nodes_of,
     option,
     options_of,
     problems,
-    ttl_ms_of,
 )
 
 router = APIRouter(route_class=PlainRoute, tags=["keys"])
@@ -38,11 +38,9 @@ LIMIT: Final = 100
 LIMIT_MAX: Final = 1_000
 VISITED: Final = 1_000  # SCAN COUNT when a pattern may filter out most keys
 VISITED_MAX: Final = 50_000  # keys scanned per request, even if none of them matches
-OPERATIONS_MAX: Final = 1_000
 
 _CURSOR: Final = re.compile(rb"([0-9]{1,5})-([0-9]{1,12})")
 _GLOB_SPECIAL: Final = re.compile(rb"([*?\[\]\\])")
-_ACTIONS: Final = ("get", "put", "create", "patch", "delete")
 
 
 @router.get(
@@ -53,7 +51,7 @@ _ACTIONS: Final = ("get", "put", "create", "patch", "delete")
             "A page of keys; `cursor` is null on the last page",
             {"items": [{"key": "users/7"}, {"key": "users/8"}], "cursor": "0-120"},
         ),
-        **problems(400, 401, 503),
+        **problems(400, 401, 403, 503),
     },
     openapi_extra={
         "parameters": [
@@ -90,8 +88,8 @@ async def list_keys(request: Request) -> Response:
         found = await in_order([(key, partial(_item, nodes, key)) for key in keys])
         items = [item for item in found if item]
     else:
-        items = [b'{"key":%b}' % dumps(text_or_base64(key)).encode() for key in keys]
-    shown = b'{"items":[%b],"cursor":%b}' % (b",".join(items), json.dumps(cursor).encode())
+        items = [_item_without_value(key) for key in keys]
+    shown = b'{"items":[%b],"cursor":%b}' % (b",".join(items), dumps(cursor))
     return Response(shown, headers={"Cache-Control": "no-store"}, media_type=JSON)
 
 
@@ -151,13 +149,22 @@ def _number(options: dict[str, bytes], name: str, default: int, least: int, most
     raise Problem(400, f"{name}: expected a number from {least} to {most}")
 
 
+def _item_without_value(key: bytes) -> bytes:
+    return b'{"key":%b}' % dumps(text_or_base64(key))
+
+
 async def _item(nodes: Nodes, key: bytes) -> bytes:
     """Return the JSON list item for a key and its value; empty if the key was deleted."""
-    stored = await store.read(nodes, key)
+    try:
+        stored = await store.read(nodes, key)
+    except ResponseError as error:
+        if not is_denial(error):
+            raise
+        return _item_without_value(key)
     if stored is None:
         return b""
     return b'{"key":%b,"etag":"%b",%b}' % (
-        dumps(text_or_base64(key)).encode(),
+        dumps(text_or_base64(key)),
         stored.tag.encode(),
         await stored.members(),
     )
@@ -169,9 +176,9 @@ _BATCH: Final = {
     "maxItems": OPERATIONS_MAX,
     "items": {
         "type": "object",
-        "description": f"Exactly one of {', '.join(_ACTIONS)} with the key, plus its arguments",
+        "description": f"Exactly one of {', '.join(ACTIONS)} with the key, plus its arguments",
         "properties": {
-            **dict.fromkeys(_ACTIONS, _KEY),
+            **dict.fromkeys(ACTIONS, _KEY),
             "value": {"description": "any JSON, for put, create and patch"},
             "ttl": {"type": "number", "description": "seconds"},
             "if_match": {"type": "string", "description": "the etag that the key must have"},
@@ -192,7 +199,7 @@ _BATCH: Final = {
                 {"status": 404, "detail": "Key not found"},
             ],
         ),
-        **problems(400, 401, 413, 415, 429),
+        **problems(400, 401, 403, 413, 415, 429),
     },
     openapi_extra={
         "requestBody": body(
@@ -215,99 +222,43 @@ async def run_batch(request: Request) -> Response:
     Operations on the same key run in order; those on different keys run concurrently.
     """
     options_of(request)
-    operations = await json_of(request)
-    if not isinstance(operations, list):
-        raise Problem(400, 'Send an array, such as [{"get": "a"}, {"put": "b", "value": 1}]')
-    if len(operations) > OPERATIONS_MAX:
-        raise Problem(400, f"A batch can have at most {OPERATIONS_MAX} operations; split it up")
+    operations = await offload(operations_of_body, await json_body(request))
     nodes = nodes_of(request)
-    # Validate all operations first, so that a malformed one rejects the whole batch.
-    prepared = [_prepared(nodes, number, each) for number, each in enumerate(operations)]
-    results = await in_order([(key, _settled(run)) for key, run in prepared])
-    return Response(b"[%b]" % b",".join(results), media_type=JSON)
+    in_doubt: set[bytes] = set()  # keys with a write whose outcome is unknown
 
-
-def _prepared(
-    nodes: Nodes, number: int, operation: Any
-) -> tuple[bytes, Callable[[], Awaitable[bytes]]]:
-    """Validate an operation; return its key and a function that runs it.
-
-    Raises:
-        Problem: the operation is malformed.
-    """
-    try:
-        return _operation(nodes, operation)
-    except Problem as problem:
-        raise Problem(problem.status, f"Operation {number}: {problem.detail}") from None
-    except ValueError as error:
-        raise Problem(400, f"Operation {number}: {error}") from None
-
-
-def _operation(nodes: Nodes, operation: Any) -> tuple[bytes, Callable[[], Awaitable[bytes]]]:
-    actions = [action for action in _ACTIONS if isinstance(operation, dict) and action in operation]
-    if len(actions) != 1:
-        raise Problem(400, f"expected an object with exactly one of {', '.join(_ACTIONS)}")
-    action = actions[0]
-    rest = dict(operation)
-    key = _key(rest.pop(action))
-    ttl = rest.pop("ttl", None) if action in ("put", "create", "patch") else None
-    ttl_ms = ttl_ms_of(None if ttl is None else str(ttl))
-    match = rest.pop("if_match", "") if action in ("put", "patch", "delete") else ""
-    if not isinstance(match, str) or not (match == "*" or match.isalnum() or match == ""):
-        raise Problem(400, "if_match: expected an etag from an earlier response, or *")
-    conditions = Conditions(match) if match else ALWAYS
-    if rest if action in ("get", "delete") else action == "patch" and rest.keys() != {"value"}:
-        raise Problem(
-            400, f"invalid {action} operation: {', '.join(sorted(rest)) or 'no value'} given"
-        )
-    if action in ("put", "create"):
-        data = value_of_object(rest)
-
-    async def run() -> bytes:
-        if action == "get":
-            stored = await store.read(nodes, key)
-            if stored is None:
-                raise store.missing()
-            return b'{"status":200,"etag":"%b",%b}' % (stored.tag.encode(), await stored.members())
-        if action == "delete":
-            await store.delete(nodes, key, conditions)
-            return b'{"status":204}'
-        if action == "patch":
-            stored = await store.merge(nodes, key, rest["value"], ttl_ms, conditions)
-            return b'{"status":200,"etag":"%b",%b}' % (stored.tag.encode(), await stored.members())
-        if action == "put":
-            is_new = await store.put(nodes, key, data, ttl_ms, conditions)
-        elif await store.create(nodes, key, data, ttl_ms):
-            is_new = True
-        else:
-            raise Problem(409, "The key already exists. put replaces it, and patch modifies it")
-        status = 201 if is_new else 200
-        return b'{"status":%d,"etag":"%b"}' % (status, store.tag_of(data).encode())
-
-    return key, run
-
-
-def _key(given: Any) -> bytes:
-    if isinstance(given, dict) and given.keys() == {"base64"}:
-        return from_base64(given["base64"])
-    if isinstance(given, str):
+    async def result_of(operation: Operation) -> bytes:
         try:
-            return given.encode()
-        except UnicodeEncodeError:
-            pass
-    raise Problem(400, 'the key must be a string, or {"base64": "..."} for bytes')
-
-
-def _settled(run: Callable[[], Awaitable[bytes]]) -> Callable[[], Awaitable[bytes]]:
-    """Wrap an operation so that it returns its error as a result instead of raising it."""
-
-    async def settled() -> bytes:
-        try:
-            return await run()
+            if operation[1] in in_doubt:
+                raise not_sent()
+            return await _run(nodes, operation)
         except ResponseError as error:
             problem = refused(error)
         except Problem as error:
             problem = error
-        return dumps({"status": problem.status, "detail": problem.detail}).encode()
+        if problem.status == 504:
+            in_doubt.add(operation[1])
+        return dumps({"status": problem.status, "detail": problem.detail})
 
-    return settled
+    results = await in_order([(each[1], partial(result_of, each)) for each in operations])
+    return Response(b"[%b]" % b",".join(results), media_type=JSON)
+
+
+async def _run(nodes: Nodes, operation: Operation) -> bytes:
+    action, key, data, ttl_ms, match = operation
+    conditions = Conditions(match) if match else ALWAYS
+    if action == "delete":
+        await store.delete(nodes, key, conditions)
+        return b'{"status":204}'
+    if action in ("get", "patch"):
+        if action == "get":
+            stored = await store.read(nodes, key)
+        else:
+            stored = await store.merge(nodes, key, data, ttl_ms, conditions)
+        if stored is None:
+            raise store.missing()
+        return b'{"status":200,"etag":"%b",%b}' % (stored.tag.encode(), await stored.members())
+    if action == "put":
+        is_new = await store.put(nodes, key, data, ttl_ms, conditions)
+    elif not (is_new := await store.create(nodes, key, data, ttl_ms)):
+        raise Problem(409, "The key already exists. put replaces it, and patch modifies it")
+    return b'{"status":%d,"etag":"%b"}' % (201 if is_new else 200, store.tag_of(data).encode())

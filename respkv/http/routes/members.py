@@ -6,6 +6,7 @@ it; replicas then move in the background.
 
 import asyncio
 import json
+import os
 import time
 from typing import Annotated, Any, Final, Literal, NotRequired
 
@@ -22,8 +23,9 @@ from respkv.admin.target import Target
 from respkv.cluster.topology import LEAVING, METADATA
 from respkv.http.backend.client import NODE_ERRORS, Nodes
 from respkv.http.backend.collector import Collector
-from respkv.http.problems import Problem, error_message, unavailable
-from respkv.http.routes.common import JSON, problems
+from respkv.http.backend.connection import DEFAULT_USER
+from respkv.http.problems import Problem, unavailable
+from respkv.http.routes.common import JSON, nodes_of, problems
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
 
@@ -168,7 +170,7 @@ def _change_responses(model: Any = Members, **more: Any) -> dict[int | str, dict
 async def list_nodes(request: Request) -> Members:
     """List the members with their states and replica counts, joining nodes, and active moves."""
     collector: Collector = request.app.state.collector
-    nodes: Nodes = request.app.state.nodes
+    nodes = nodes_of(request)
     rows = [row for row in (await collector.latest())["nodes"] if row["up"]]
     replies = await asyncio.gather(
         *(
@@ -191,7 +193,7 @@ async def _own_node_report(nodes: Nodes) -> dict[str, Any]:
             await nodes.ask_node(nodes.host, nodes.port, _MEMBERS_COMMAND)
         )
     except ResponseError as error:
-        raise _refusal(error_message(error)) from None
+        raise _refusal(str(error)) from None
     except NODE_ERRORS:
         raise unavailable("The node is unreachable") from None
     return report
@@ -418,12 +420,14 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
 
 async def _target(request: Request) -> Target:
     """Return this HTTP server's own node, or another node if that one is unreachable."""
-    nodes: Nodes = request.app.state.nodes
+    nodes = nodes_of(request)
     collector: Collector = request.app.state.collector
     own = (nodes.host, nodes.port)
     up = [(row["host"], row["port"]) for row in (await collector.latest())["nodes"] if row["up"]]
     host, port = own if own in up or not up else up[0]
-    return Target(host, port, nodes.credentials.login, tls=nodes.tls)
+    user, password = map(os.fsdecode, nodes.login)
+    user = "" if nodes.login.user == DEFAULT_USER else user
+    return Target(host, port, password, tls=nodes.topology.monitor.tls, user=user)
 
 
 def _accept_if_pending(response: Response, is_done: bool) -> None:
@@ -433,8 +437,10 @@ def _accept_if_pending(response: Response, is_done: bool) -> None:
 
 
 def _refusal(text: str) -> Problem:
-    """Convert a node's refusal to a 404 or 409 with the node's message."""
+    """Convert a node's refusal to a 403, 404 or 409 with the node's message."""
     reason = text.removeprefix("ERR ")
+    if reason.startswith("NOPERM "):
+        return Problem(403, reason)
     if reason.startswith(NOT_FOUND_PREFIXES):
         return Problem(404, f"{reason}; GET /cluster lists the nodes and partitions")
     return Problem(409, reason, title="Conflict with the cluster's state")

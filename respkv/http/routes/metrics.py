@@ -12,6 +12,7 @@ from fastapi.responses import PlainTextResponse
 
 from respkv.cluster.info_parser import parse_info, parse_info_value, parse_partitions
 from respkv.http.backend.client import Nodes
+from respkv.http.routes.common import nodes_of
 
 router = APIRouter(tags=["monitoring"])
 
@@ -200,7 +201,7 @@ def _escaped(text: str) -> str:
 @router.get("/metrics", response_class=PlainTextResponse)
 async def metrics(request: Request) -> PlainTextResponse:
     """Return the node's Prometheus metrics: redis_exporter's series, and `respkv_*`."""
-    nodes: Nodes = request.app.state.nodes
+    nodes = nodes_of(request)
     page = Page()
     began = time.monotonic()
     info = await _ask(nodes, "INFO", "all")

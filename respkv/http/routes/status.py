@@ -1,69 +1,23 @@
-"""Health probes, cluster status, the hash ring and key ownership."""
+"""Cluster status, the hash ring and key ownership."""
 
 import asyncio
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
-from redis.exceptions import AuthenticationError, BusyLoadingError
 
-from respkv.admin.health import not_ready_reason
 from respkv.cluster.info_parser import parse_info
 from respkv.cluster.ring import RingNode, point_of, tokens_of
-from respkv.http.backend.client import NODE_ERRORS, Nodes, loading_reason
+from respkv.http.backend.client import NODE_ERRORS
 from respkv.http.backend.collector import Collector
 from respkv.http.backend.overview import NodeRow, Overview
 from respkv.http.problems import Problem
-from respkv.http.routes.common import problems, rest_of_path
+from respkv.http.routes.common import nodes_of, problems, rest_of_path
 from respkv.keyspace.slots import slot_of
 
 router = APIRouter(tags=["cluster"])
 
-READY_SECONDS: Final = 2.0
+REPLY_TIMEOUT_SECONDS: Final = 2.0
 RING: Final = 1 << 64  # size of the token space
-
-
-# --- health --------------------------------------------------------------------------------------
-
-
-@router.get("/health/live", tags=["monitoring"])
-async def live() -> dict[str, str]:
-    """Liveness probe: 200 while the HTTP process is running. No password is required."""
-    return {"status": "alive"}
-
-
-@router.get("/health/ready", tags=["monitoring"], responses=problems(503))
-async def ready(request: Request) -> dict[str, str]:
-    """Readiness probe: 200 if the node serves clients, or 503 with the reason.
-
-    A node that can reach a majority stays ready while any slot is served, because clients still
-    need it for those slots. No password is required.
-    """
-    nodes: Nodes = request.app.state.nodes
-    try:
-        async with asyncio.timeout(READY_SECONDS):
-            await nodes.ask_node(nodes.host, nodes.port, "PING")
-            reply = await nodes.ask_node(nodes.host, nodes.port, "INFO", "respkv")
-            fields = parse_info(reply.decode(errors="replace"))
-            if reason := not_ready_reason(fields):
-                raise _not_ready(f"The node is not ready: {reason}")
-            if "ready" not in fields and int(fields.get("nodes", 1)) > 1:  # release 0.2.0
-                reply = await nodes.ask_node(nodes.host, nodes.port, "RESPKV.CLUSTER", "INFO")
-                if parse_info(reply.decode())["cluster_slots_ok"] == "0":
-                    raise _not_ready("No slot has a leader: a majority of the nodes is unreachable")
-    except AuthenticationError:
-        raise _not_ready("The node rejected the password that `respkv http` uses") from None
-    except BusyLoadingError as error:
-        raise _not_ready(loading_reason(error)) from None
-    except NODE_ERRORS:
-        raise _not_ready("The node is unreachable") from None
-    return {"status": "ready"}
-
-
-def _not_ready(reason: str) -> Problem:
-    return Problem(503, reason, {"Retry-After": "1"})
-
-
-# --- status --------------------------------------------------------------------------------------
 
 
 async def _latest(request: Request) -> Overview:
@@ -104,9 +58,9 @@ async def keys(request: Request) -> dict[str, Any]:
 @router.get("/node-info", responses=problems(503))
 async def node_info(request: Request) -> dict[str, Any]:
     """Return details of the node that this HTTP server is attached to."""
-    nodes: Nodes = request.app.state.nodes
+    nodes = nodes_of(request)
     try:
-        async with asyncio.timeout(READY_SECONDS):
+        async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
             reply = await nodes.ask_node(nodes.host, nodes.port, "INFO")
             fields = parse_info(reply.decode(errors="replace"))
             node_id = fields["run_id"]
@@ -114,7 +68,7 @@ async def node_info(request: Request) -> dict[str, Any]:
                 own = await nodes.ask_node(nodes.host, nodes.port, "CLUSTER", "MYID")
                 node_id = own.decode()
     except NODE_ERRORS:
-        raise _not_ready("The node is unreachable") from None
+        raise Problem(503, "The node is unreachable", {"Retry-After": "1"}) from None
     return {
         "id": node_id,
         "host": nodes.host,

@@ -13,22 +13,26 @@ from redis.exceptions import ResponseError
 from starlette.requests import Request
 from starlette.responses import Response
 
-from respkv.http.backend.commands import run, run_all, words_of
-from respkv.http.json_values import dumps, upstash_answer
-from respkv.http.offload import offload
-from respkv.http.problems import Problem, error_message, refused
+from respkv.commands.table import Argv
+from respkv.http.backend.commands import check_supported, run, run_all
+from respkv.http.backend.subscription import Subscription
+from respkv.http.backend.upstash_scripts import UpstashScripts, original_reply
+from respkv.http.codec.bodies import upstash_command_of_body, upstash_commands_of_body
+from respkv.http.codec.offload import offload
+from respkv.http.codec.values import upstash_answer
+from respkv.http.middleware.authentication import query_token
+from respkv.http.problems import BEARER_CHALLENGE, Problem, refused
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
     body,
+    content_type,
     json_response,
     nodes_of,
     option,
-    parsed,
     segments_of,
 )
-
-COMMANDS_MAX: Final = 10_000  # per pipeline
+from respkv.http.routes.event_stream import EventStream, event
 
 
 class UpstashRoute(PlainRoute):
@@ -38,14 +42,19 @@ class UpstashRoute(PlainRoute):
         """Return the handler, wrapped with the response encoding."""
 
         async def handle(request: Request) -> Response:
-            in_base64 = request.headers.get("upstash-encoding") == "base64"
+            in_base64 = request.headers.get("upstash-encoding", "").lower() == "base64"
             try:
-                content = await offload(upstash_answer, await self.endpoint(request), in_base64)
-                return Response(content, media_type=JSON)
+                if request.headers.get("upstash-response-format", "json").lower() != "json":
+                    raise Problem(400, "Upstash-Response-Format: only json is supported")
+                result = await self.endpoint(request)
+                if isinstance(result, Response):
+                    return result
+                content = await offload(upstash_answer, result, in_base64)
+                return Response(content, headers={"Cache-Control": "no-store"}, media_type=JSON)
             except ResponseError as error:
-                return _refusal(error_message(error), refused(error).status)
+                return _refusal(str(error), refused(error))
             except Problem as problem:
-                return _refusal(problem.detail, problem.status, problem.headers)
+                return _refusal(problem.detail, problem)
 
         return handle
 
@@ -61,7 +70,8 @@ _ERRORS: Final[dict[int | str, dict[str, Any]]] = {
     }
     for status, description in {
         400: "The command was refused",
-        401: "The token does not match the password",
+        401: "The token is missing or wrong",
+        403: "The user lacks a permission",
         503: "Unavailable; nothing was changed, so it is safe to retry",
         504: "Outcome unknown: the command may or may not have been applied",
     }.items()
@@ -87,8 +97,7 @@ _ENCODING: Final = option(
 )
 async def run_command(request: Request) -> Any:
     """Run one command, as sent by the `@upstash/redis` and `upstash-redis` libraries."""
-    words = words_of(parsed(await request.body()), _from_object)
-    return await _result(request, words)
+    return await _run(request, await offload(upstash_command_of_body, await request.body()))
 
 
 router.post("/", include_in_schema=False)(run_command)
@@ -109,18 +118,10 @@ router.post("/", include_in_schema=False)(run_command)
     },
 )
 async def run_pipeline(request: Request) -> Any:
-    """Run several commands. Each succeeds or fails independently; a pipeline is not atomic."""
-    nodes = nodes_of(request)
-
-    async def run_one(words: list[bytes]) -> dict[str, Any]:
-        try:
-            return {"result": await run(nodes, words)}
-        except ResponseError as error:
-            return {"error": error_message(error)}
-        except Problem as problem:
-            return {"error": problem.detail}
-
-    return await run_all(await _commands(request), run_one)
+    """Run commands in order. Each succeeds or fails independently; a pipeline is not atomic."""
+    commands = await offload(upstash_commands_of_body, await request.body())
+    replies = await run_all(nodes_of(request), [_prepared(request, argv) for argv in commands])
+    return list(map(_result, commands, replies))
 
 
 @router.post(
@@ -140,33 +141,39 @@ async def run_transaction(request: Request) -> Any:
 
     In cluster mode all keys must be in one slot: use a hash tag, as in `{user:7}:name`.
     """
-    commands = await _commands(request)
-    replies = await nodes_of(request).transaction(commands) if commands else []
-    return [
-        {"error": error_message(reply)} if isinstance(reply, Exception) else {"result": reply}
-        for reply in replies
-    ]
+    commands = await offload(upstash_commands_of_body, await request.body())
+    prepared = [_prepared(request, argv) for argv in commands]
+    replies = await nodes_of(request).transaction(prepared) if commands else []
+    return list(map(_result, commands, replies))
 
 
 async def run_path(request: Request) -> Any:
     """Run the command given in the path. The body and the query supply further arguments.
 
-    The header `Authorization: Bearer` is required, with any token if no password is set. This
-    prevents cross-site requests, because a link or an image cannot send that header.
+    `subscribe/CHANNEL` and `psubscribe/PATTERN` respond with server-sent events.
+
+    `Authorization: Bearer` or `_token` is required, with any token if no password is set. A browser
+    would add Basic credentials or a cookie to any link or image.
     """
-    if not request.headers.get("authorization", "").lower().startswith("bearer "):
+    is_bearer = request.headers.get("authorization", "").lower().startswith("bearer ")
+    if not is_bearer and query_token(request) is None:
         raise Problem(401, "Send Authorization: Bearer TOKEN; any token if there is no password")
-    words: list[Any] = [_Raw(word) for word in segments_of(request)]
-    data = await request.body()
-    if data:
-        words.append(_Raw(data))
+    argv = segments_of(request) or [b""]
+    if argv[0].upper() in (b"SUBSCRIBE", b"PSUBSCRIBE"):
+        subscription = await Subscription.open(nodes_of(request), argv)
+        events = (_event_of(message) async for message in subscription.messages())
+        return EventStream(events, close=subscription.close)
+    content_type(request)  # refuses a compressed value
+    if data := await request.body():
+        argv.append(data)
     query = request.scope["query_string"].decode("latin-1")
     for name, value in parse_qsl(query, True, encoding="latin-1"):
-        words += [_Raw(part.encode("latin-1")) for part in (name, value) if part]
-    return await _result(request, words_of(words, bytes))
+        if name != "_token":
+            argv += [part.encode("latin-1") for part in (name, value) if part]
+    return await _run(request, argv)
 
 
-for method in ("GET", "POST"):
+for method in ("GET", "POST", "PUT"):
     router.add_api_route(
         "/{command:rest}",
         run_path,
@@ -190,27 +197,26 @@ for method in ("GET", "POST"):
     )
 
 
-class _Raw(bytes):
-    """An argument that is passed through unchanged."""
+def _event_of(message: list[Any]) -> bytes:
+    return event(b",".join([b"%d" % part if isinstance(part, int) else part for part in message]))
 
 
-def _from_object(argument: Any) -> bytes:
-    """Encode a non-scalar argument as JSON, as Upstash does."""
-    return dumps(argument).encode() if argument is not None else b"null"
+def _prepared(request: Request, argv: Argv) -> Argv:
+    check_supported(argv)
+    scripts: UpstashScripts = request.app.state.upstash_scripts
+    return scripts.translate(argv)
 
 
-async def _commands(request: Request) -> list[list[bytes]]:
-    commands = parsed(await request.body())
-    if not isinstance(commands, list):
-        raise Problem(400, 'Send an array of commands, such as [["GET", "a"], ["GET", "b"]]')
-    if len(commands) > COMMANDS_MAX:
-        raise Problem(400, f"A request can have at most {COMMANDS_MAX:,} commands; split it up")
-    return [words_of(command, _from_object) for command in commands]
+async def _run(request: Request, argv: Argv) -> dict[str, Any]:
+    return _result(argv, await run(nodes_of(request), _prepared(request, argv)))
 
 
-async def _result(request: Request, words: list[bytes]) -> dict[str, Any]:
-    return {"result": await run(nodes_of(request), words)}
+def _result(argv: Argv, reply: Any) -> dict[str, Any]:
+    if isinstance(reply, Exception):
+        return {"error": str(reply)}
+    return {"result": original_reply(argv, reply)}
 
 
-def _refusal(error: str, status: int, headers: dict[str, str] | None = None) -> Response:
-    return Response(json.dumps({"error": error}), status, headers, JSON)
+def _refusal(error: str, problem: Problem) -> Response:
+    headers = {"WWW-Authenticate": BEARER_CHALLENGE} if problem.status == 401 else problem.headers
+    return Response(json.dumps({"error": error}), problem.status, headers, JSON)

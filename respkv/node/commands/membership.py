@@ -60,6 +60,7 @@ def probe(session: Connection, argv: Argv) -> Reply:
     default = node.users.find(DEFAULT)
     return (
         f"not_ready:{node.readiness.reason(node.loading)}\r\n"
+        f"loading:{node.loading:d}\r\n"
         f"cluster_enabled:{node.in_cluster_mode:d}\r\n"
         f"cluster_partitions:{1 if node.cluster is None else node.cluster.view.partitions}\r\n"
         f"default_user_enabled:{default is not None and default.is_on:d}\r\n"

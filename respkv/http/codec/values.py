@@ -3,12 +3,16 @@
 A stored string that is valid JSON is returned as that JSON, so a counter appears as a number. Other
 UTF-8 is returned as a JSON string, and binary data as base64. `SET greeting hello` therefore reads
 as "hello", and a JSON string whose content looks like JSON is stored with its quotes.
+
+A parsed number is the `bytes` of its text, so that it is never rounded or rewritten.
 """
 
 import base64
 import binascii
+import contextlib
 import hashlib
 import json
+import os
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -19,43 +23,47 @@ def _no_constant(name: str) -> None:
     raise ValueError(f"{name} is not valid JSON")
 
 
-_decoder: Final = json.JSONDecoder(parse_constant=_no_constant)
-_encoder: Final = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+# The standard encoder cannot emit raw text. A number is encoded as a string between two marks,
+# which are then removed together with the quotes. No input has the mark, which is never revealed.
+_MARK: Final = os.urandom(12).hex()
+_OPENING: Final = f'"<{_MARK}'
+_CLOSING: Final = f'{_MARK}>"'
+
+_decoder: Final = json.JSONDecoder(
+    parse_constant=_no_constant, parse_int=str.encode, parse_float=str.encode
+)
+_encoder: Final = json.JSONEncoder(
+    ensure_ascii=False,
+    check_circular=False,
+    allow_nan=False,
+    separators=(",", ":"),
+    default=lambda number: f"<{_MARK}{number.decode()}{_MARK}>",
+)
 
 
 def parse(text: str) -> Any:
     """Parse strict JSON.
 
     Raises:
-        ValueError: the input is not JSON, or has a number with thousands of digits.
+        ValueError: the input is not JSON.
         RecursionError: the input is nested too deeply.
     """
     return _decoder.decode(text)
 
 
-def parse_body(body: bytes) -> Any:
-    """Parse a request body as JSON.
+def dumps(value: Any) -> bytes:
+    """Return compact JSON. An unpaired surrogate, which UTF-8 cannot hold, stays an escape.
 
     Raises:
-        ValueError: the body is not JSON; the message is meant for the client.
+        ValueError: the value is nested too deeply; the message is meant for the client.
     """
+    if isinstance(value, bytes):
+        return value
     try:
-        return parse(body.decode())
-    except UnicodeDecodeError:
-        raise ValueError("The body is not valid UTF-8, which JSON requires") from None
+        text = _encoder.encode(value)
     except RecursionError:
-        raise ValueError("The body is nested too deeply") from None
-    except ValueError as error:
-        raise ValueError(f"The body is not valid JSON: {error}") from None
-
-
-def dumps(value: Any) -> str:
-    """Return compact JSON.
-
-    Raises:
-        ValueError: the value contains NaN or infinity.
-    """
-    return _encoder.encode(value)
+        raise ValueError("The value is nested too deeply") from None
+    return text.replace(_OPENING, "").replace(_CLOSING, "").encode(errors="backslashreplace")
 
 
 def is_json(text: str) -> bool:
@@ -75,7 +83,7 @@ def value_member(stored: bytes) -> bytes:
         return b'"base64":"%b"' % base64.b64encode(stored)
     if text and stored[0] in _JSON_BEGINS and is_json(text):
         return b'"value":%b' % stored.strip(b" \t\r\n")
-    return b'"value":%b' % dumps(text).encode()
+    return b'"value":%b' % dumps(text)
 
 
 def patch_target(stored: bytes) -> Any:
@@ -91,47 +99,22 @@ def stored_form(value: Any) -> bytes:
     """Return the bytes to store for a JSON value; the inverse of `value_member`.
 
     Raises:
-        ValueError: the value contains NaN or infinity; the message is meant for the client.
+        ValueError: as `dumps`.
     """
     if isinstance(value, str) and not (value and ord(value[0]) in _JSON_BEGINS and is_json(value)):
-        try:
+        with contextlib.suppress(UnicodeEncodeError):
             return value.encode()
-        except UnicodeEncodeError:  # a lone surrogate can only be stored as a JSON escape
-            return json.dumps(value).encode()
-    try:
-        return dumps(value).encode()
-    except UnicodeEncodeError:
-        return json.dumps(value, allow_nan=False, separators=(",", ":")).encode()
-    except (ValueError, RecursionError) as error:
-        raise ValueError(f"This value cannot be stored: {error}") from None
+    return dumps(value)
 
 
-def value_of_object(body: Any) -> bytes:
-    """Return the bytes to store for `{"value": ...}` or `{"base64": ...}`.
-
-    Raises:
-        ValueError: the object has neither form; the message is meant for the client.
-    """
-    if isinstance(body, dict) and body.keys() == {"value"}:
-        return stored_form(body["value"])
-    if isinstance(body, dict) and body.keys() == {"base64"}:
-        return from_base64(body["base64"])
-    raise ValueError('Send {"value": ...} with any JSON, or {"base64": "..."} for bytes')
-
-
-def value_of_body(body: bytes) -> bytes:
-    """Parse a request body and return the bytes to store; see `value_of_object`."""
-    return value_of_object(parse_body(body))
-
-
-def patched(stored: bytes, patch: Any) -> bytes:
+def patched(stored: bytes, patch: bytes) -> bytes:
     """Apply a merge patch (RFC 7396) to a stored string, and return the bytes to store.
 
     Raises:
         ValueError: the result cannot be stored; the message is meant for the client.
     """
     try:
-        return stored_form(merged(patch_target(stored), patch))
+        return stored_form(merged(patch_target(stored), parse(patch.decode())))
     except RecursionError:
         raise ValueError("The result is nested too deeply") from None
 
@@ -175,40 +158,44 @@ def reply_as_json(reply: Any, decode: Callable[[bytes], Any] = text_or_base64) -
     """Convert a RESP reply to JSON types; a nested error becomes {"error": ...}."""
     if isinstance(reply, bytes):
         return decode(reply)
-    if isinstance(reply, list | tuple | set):
+    if isinstance(reply, list):
         return [reply_as_json(item, decode) for item in reply]
-    if isinstance(reply, Exception):
-        return {"error": str(reply)}
     if isinstance(reply, str):
-        return decode(reply.encode())
+        return {"error": reply.removeprefix("ERR ")}
     return reply
 
 
-def reply(result: Any) -> bytes:
-    """Return the response body `{"result": ...}` for a RESP reply."""
-    return b'{"result":%b}' % dumps(reply_as_json(result)).encode()
+def reply(result: Any, decode: Callable[[bytes], Any] = text_or_base64) -> bytes:
+    """Return the response body `{"result": ...}` for a RESP reply.
+
+    Raises:
+        ValueError: the reply is nested too deeply; the message is meant for the client.
+    """
+    try:
+        return b'{"result":%b}' % dumps(reply_as_json(result, decode))
+    except (RecursionError, ValueError):
+        raise ValueError("The command has run, but its reply is nested too deeply") from None
 
 
 def upstash_answer(result: Any, in_base64: bool) -> bytes:
     """Encode {"result": reply} or {"error": message}, or a list of them, for Upstash clients."""
 
     def decode(data: bytes) -> str:
-        if in_base64 and data != b"OK":  # Upstash does not encode OK either
-            return base64.b64encode(data).decode()
-        return data.decode(errors="replace")
+        return (base64.b64encode(data) if in_base64 else data).decode(errors="replace")
 
-    def answer(one: dict[str, Any]) -> dict[str, Any]:
-        return {"result": reply_as_json(one["result"], decode)} if "result" in one else one
+    def answer(one: dict[str, Any]) -> bytes:
+        if "error" in one:
+            return dumps(one)
+        # Clients expect a plain OK, but they decode every string in an array.
+        return reply(b"OK") if one["result"] == b"OK" else reply(one["result"], decode)
 
-    return dumps(
-        [answer(one) for one in result] if isinstance(result, list) else answer(result)
-    ).encode()
+    return b"[%b]" % b",".join(map(answer, result)) if isinstance(result, list) else answer(result)
 
 
 def tag_and_members(kind: str, items: list[Any]) -> bytes:
     """Return a container's ETag (40 hex digits) followed by its `"type"` and `"value"` members."""
     tag = hashlib.sha1(_serialized(items), usedforsecurity=False).hexdigest().encode()
-    shown = dumps(container_as_json(kind, items)).encode()
+    shown = dumps(container_as_json(kind, items))
     return b'%b"type":"%b","value":%b' % (tag, kind.encode(), shown)
 
 

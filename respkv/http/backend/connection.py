@@ -1,0 +1,265 @@
+"""Connections to the nodes, and a pool of them for each login.
+
+They use hiredis directly. redis-py turns some error replies into connection errors and strips the
+codes of others, so its caller cannot tell whether a command has run.
+"""
+
+import asyncio
+import ssl
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, NamedTuple, cast
+
+import hiredis
+from redis.exceptions import ResponseError
+
+from respkv.http.problems import Unauthorized
+
+Address = tuple[str, int]
+Word = bytes | str | int
+
+_pack: Final[Any] = hiredis.pack_command  # its type stub allows only one word
+
+CLIENT_NAME: Final = "respkv-http"  # a node closes connections of this name if their login ends
+CONNECTIONS_MAX: Final = 128  # per login and node
+CONNECT_SECONDS: Final = 2.0
+REPLY_TIMEOUT_SECONDS: Final = 10.0
+IDLE_SECONDS: Final = 30.0  # between two rounds of closing spare connections
+
+
+class Login(NamedTuple):
+    """The name and password of an ACL user."""
+
+    user: bytes
+    password: bytes
+
+
+DEFAULT_USER: Final = b"default"
+ANONYMOUS: Final = Login(DEFAULT_USER, b"")
+
+
+class OutcomeUnknown(ConnectionError):
+    """The connection was lost, or timed out, after a command was sent."""
+
+
+class Connection(asyncio.Protocol):
+    """A RESP2 connection. An error reply is a `ResponseError`, or a `str` inside an array."""
+
+    def __init__(self) -> None:
+        self._transport: asyncio.Transport
+        self._reader = hiredis.Reader(replyError=cast(Any, str))
+        self._replies: list[Any] = []
+        self._waiter: asyncio.Future[None] | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Keep the transport."""
+        self._transport = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        """Parse replies. While nobody waits for them, leave further ones in the node's buffer."""
+        self._reader.feed(data)
+        try:
+            while (reply := self._reader.gets()) is not False:
+                self._replies.append(as_reply(reply))
+        except hiredis.ProtocolError:
+            self.close()
+        if self._waiter is None:
+            self._transport.pause_reading()
+        self._wake()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """End the wait for replies."""
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the connection is usable, as far as this side knows."""
+        return not self._transport.is_closing()
+
+    def close(self) -> None:
+        """Close the connection, and discard what has not been sent."""
+        self._transport.abort()
+
+    def send(self, commands: Iterable[Sequence[Word]]) -> None:
+        """Send commands.
+
+        Raises:
+            ConnectionError: nothing was sent.
+        """
+        if not self.is_open:
+            raise ConnectionError("the node has closed the connection")
+        self._transport.write(b"".join([_pack(tuple(argv)) for argv in commands]))
+
+    async def receive(self, count: int = 1) -> list[Any]:
+        """Wait for at least `count` replies, and return all that have arrived.
+
+        Raises:
+            OutcomeUnknown: the connection was lost, or silent for `REPLY_TIMEOUT_SECONDS`.
+        """
+        loop = asyncio.get_running_loop()
+        while len(self._replies) < count:
+            if not self.is_open:
+                raise OutcomeUnknown("the connection to the node was lost")
+            self._waiter = loop.create_future()
+            self._transport.resume_reading()
+            timer = loop.call_later(REPLY_TIMEOUT_SECONDS, self.close)
+            try:
+                await self._waiter
+            finally:
+                self._waiter = None
+                timer.cancel()
+        replies, self._replies = self._replies, []
+        return replies
+
+    async def call(self, *argv: Word) -> Any:
+        """Send one command, and return its reply, which may be an error."""
+        self.send([argv])
+        return (await self.receive())[0]
+
+
+def as_reply(parsed: Any) -> Any:
+    """Convert the parser's form of an error reply to a `ResponseError`."""
+    return ResponseError(parsed) if isinstance(parsed, str) else parsed
+
+
+def checked(reply: Any) -> Any:
+    """Return a reply, or raise it if it is an error."""
+    if isinstance(reply, Exception):
+        raise reply
+    return reply
+
+
+class Pool:
+    """The connections of one login. Without a login, they are kept even if the node wants one."""
+
+    def __init__(self, login: Login | None, tls: ssl.SSLContext | None) -> None:
+        self.login = login
+        self._tls = tls
+        self._open: set[Connection] = set()
+        self._idle: defaultdict[Address, list[Connection]] = defaultdict(list)
+        self._capacity: defaultdict[Address, asyncio.Semaphore] = defaultdict(
+            lambda: asyncio.Semaphore(CONNECTIONS_MAX)
+        )
+        self._trimming: asyncio.TimerHandle | None = None
+        self._is_closed = False
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether a connection is open, which shows that its node still accepts the login."""
+        return any(connection.is_open for connection in self._open)
+
+    async def connect(self, address: Address) -> Connection:
+        """Open a connection outside the pool, which the caller must close.
+
+        Raises:
+            Unauthorized: the node rejects the login.
+            OSError: the node is unreachable. This is never an `OutcomeUnknown`.
+        """
+        loop = asyncio.get_running_loop()
+        async with asyncio.timeout(CONNECT_SECONDS):
+            _, connection = await loop.create_connection(Connection, *address, ssl=self._tls)
+        try:
+            await self._log_in(connection)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    async def _log_in(self, connection: Connection) -> None:
+        login = self.login
+        auth = () if login is None or login == ANONYMOUS else ("AUTH", *login)
+        try:  # HELLO needs no permission, unlike CLIENT SETNAME
+            reply = await connection.call("HELLO", 2, *auth, "SETNAME", CLIENT_NAME)
+        except OutcomeUnknown as error:
+            raise ConnectionError(str(error)) from None
+        if isinstance(reply, ResponseError):
+            if not str(reply).startswith(("WRONGPASS", "NOAUTH")):
+                raise ConnectionError(str(reply))
+            if login is not None:
+                raise Unauthorized()
+
+    async def exchange(
+        self, address: Address, commands: Sequence[Sequence[Word]], is_atomic: bool = False
+    ) -> list[Any]:
+        """Send commands once, and return their replies; if `is_atomic`, only that of EXEC.
+
+        Raises:
+            OutcomeUnknown: the commands may have run.
+            Unauthorized, OSError: nothing was sent.
+        """
+        capacity = self._capacity[address]
+        if capacity.locked():
+            await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
+        else:
+            await capacity.acquire()
+        connection = None
+        try:
+            connection = self._take_idle(address) or await self.connect(address)
+            self._open.add(connection)
+            if is_atomic:
+                replies = [await _transaction(connection, commands)]
+            else:
+                connection.send(commands)
+                replies = await connection.receive(len(commands))
+        except BaseException:
+            if connection is not None:
+                self._discard(connection)
+            raise
+        finally:
+            capacity.release()
+        self._put_back(address, connection)
+        return replies
+
+    async def call(self, address: Address, *argv: Word) -> Any:
+        """Run one command like `exchange`, and raise an error reply as a `ResponseError`."""
+        return checked((await self.exchange(address, [argv]))[0])
+
+    def close(self) -> None:
+        """Close the idle connections now, and the others once their commands are answered."""
+        self._is_closed = True
+        self._trim(0)
+
+    def _take_idle(self, address: Address) -> Connection | None:
+        idle = self._idle[address]
+        while idle:
+            connection = idle.pop()
+            if connection.is_open:
+                return connection
+            self._open.discard(connection)
+        return None
+
+    def _put_back(self, address: Address, connection: Connection) -> None:
+        self._idle[address].append(connection)
+        if self._is_closed:
+            self._trim(0)
+        elif self._trimming is None:
+            self._trimming = asyncio.get_running_loop().call_later(IDLE_SECONDS, self._trim, 1)
+
+    def _trim(self, kept: int) -> None:
+        self._trimming = None
+        for idle in self._idle.values():
+            while len(idle) > kept:
+                self._discard(idle.pop(0))
+
+    def _discard(self, connection: Connection) -> None:
+        connection.close()
+        self._open.discard(connection)
+
+
+async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]]) -> Any:
+    """Return the reply to EXEC, or the first error that kept the transaction from running."""
+    try:  # on its own: behind a refused MULTI, the commands would run one by one
+        begun = await connection.call("MULTI")
+    except OutcomeUnknown as error:
+        raise ConnectionError(str(error)) from None
+    if isinstance(begun, ResponseError):
+        return begun
+    connection.send([*commands, ["EXEC"]])
+    replies = await connection.receive(len(commands) + 1)
+    if isinstance(replies[-1], ResponseError):
+        return next(reply for reply in replies if isinstance(reply, ResponseError))
+    return replies[-1]

@@ -1,0 +1,108 @@
+"""Asks the nodes about themselves on behalf of the HTTP process, rather than of one request."""
+
+import asyncio
+import ssl
+import time
+from typing import Any, Final
+
+from redis.exceptions import ResponseError
+
+from respkv.cluster.info_parser import parse_info
+from respkv.http.backend.connection import DEFAULT_USER, Address, Login, Pool, Word
+from respkv.http.credentials import Credentials
+from respkv.http.problems import Unauthorized, is_denial
+
+BORROWED_MAX: Final = 8
+DENIED_SECONDS: Final = 10.0  # for which a denied command is not tried again with the same login
+
+
+class Monitor:
+    """Uses the process's own login, or that of a recent caller if its own is not permitted.
+
+    That keeps monitoring and routing working while `default` is disabled. A route must check the
+    caller's own permissions before it shows a reply.
+    """
+
+    def __init__(
+        self, host: str, port: int, credentials: Credentials, tls: ssl.SSLContext | None
+    ) -> None:
+        self.host = host
+        self.port = port
+        self.tls = tls  # None: plain TCP
+        self._credentials = credentials
+        self._without_login = Pool(None, tls)
+        self._own = Pool(None, tls)
+        self._borrowed: list[Pool] = []  # newest first
+        self._denied: dict[tuple[Pool, Address, Word], tuple[float, str]] = {}  # until, and why
+
+    def borrow(self, pool: Pool) -> None:
+        """Use a caller's connections from now on, where the process's own login is refused."""
+        others = [each for each in self._borrowed if each is not pool]
+        self._borrowed = [pool, *others][:BORROWED_MAX]
+
+    async def ask(self, address: Address, *argv: Word, also: Pool | None = None) -> Any:
+        """Run a read-only command with the first login that may, trying `also` last.
+
+        Raises:
+            OSError, ResponseError: the node is unreachable, or refuses.
+        """
+        now = time.monotonic()
+        self._denied = {key: value for key, value in self._denied.items() if value[0] > now}
+        for pool in (self._own_pool(), *self._borrowed, *([also] if also else [])):
+            key = (pool, address, argv[0])
+            if key in self._denied:
+                reason = self._denied[key][1]
+                continue
+            try:
+                return await pool.call(address, *argv)
+            except Unauthorized:
+                reason = "NOPERM the node rejected the password that `respkv http` uses"
+                self._borrowed = [each for each in self._borrowed if each is not pool]
+            except ResponseError as error:
+                if not is_denial(error):
+                    raise
+                reason = str(error)
+            self._denied[key] = (now + DENIED_SECONDS, reason)
+        raise ResponseError(reason)
+
+    async def try_node(self, seconds: float, host: str, port: int, *argv: Word) -> Any:
+        """Return the reply of `ask`, or None on an error or after `seconds`."""
+        try:
+            async with asyncio.timeout(seconds):
+                return await self.ask((host, port), *argv)
+        except (OSError, ResponseError):
+            return None
+
+    async def probe(self) -> dict[str, str]:
+        """Return the own node's readiness and mode as fields of INFO; raises as `ask` does."""
+        address = (self.host, self.port)
+        try:
+            reply = await self._without_login.call(address, "RESPKV.PROBE")
+        except ResponseError:  # a release before 0.3.0
+            reply = await self.ask(address, "INFO", "all")
+        return parse_info(reply.decode(errors="replace"))
+
+    async def has_wrong_password(self) -> bool:
+        """Return whether the process was given a password that its node rejects.
+
+        Raises:
+            OSError: the node is unreachable.
+        """
+        try:
+            if self._credentials.login:
+                await self._own_pool().exchange((self.host, self.port), [])
+        except Unauthorized:
+            return True
+        return False
+
+    def close(self) -> None:
+        """Close the process's own connections."""
+        self._own.close()
+        self._without_login.close()
+
+    def _own_pool(self) -> Pool:
+        login = Login(DEFAULT_USER, self._credentials.login)
+        if login != self._own.login:
+            self._own.close()
+            self._own = Pool(login, self.tls)
+        return self._own

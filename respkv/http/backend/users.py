@@ -1,0 +1,191 @@
+"""Finds the ACL user of a request. The nodes check passwords and permissions, not this process.
+
+A node closes this process's connections when their login ends, so an open connection proves a
+login. While no node answers, the last verdict holds: operators need the dashboard most then.
+"""
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple
+
+from redis.exceptions import ResponseError
+
+from respkv.http.backend.client import Nodes
+from respkv.http.backend.connection import ANONYMOUS, DEFAULT_USER, Login, Word
+from respkv.http.backend.topology import Topology
+from respkv.http.credentials import Credentials
+from respkv.http.problems import Problem, Unauthorized, is_denial, unavailable
+
+LOGINS_MAX: Final = 1_000  # that keep connections open
+FIRST_CHECK_SECONDS: Final = 5.0
+RECHECK_SECONDS: Final = 1.0  # if there is a verdict to fall back on
+
+
+class Claim(NamedTuple):
+    """The ways to read the credentials of a request."""
+
+    named: Sequence[Login] = ()  # as a user other than `default`
+    passwords: Sequence[bytes] = ()  # as a password of `default`
+    is_token: bool = False  # the user name may be just the start of a password with a colon
+
+
+class Users:
+    """The clients of the logins that the nodes have accepted."""
+
+    def __init__(self, topology: Topology, credentials: Credentials) -> None:
+        self._topology = topology
+        self._credentials = credentials
+        self._clients: OrderedDict[Login, Nodes] = OrderedDict()  # least recently used first
+        self._is_open = True  # `default` needed no password when a node last said so
+
+    async def is_unprotected(self) -> bool:
+        """Return whether requests need no password."""
+        return self._is_open and not self._credentials.hashes and bool(await self._anonymous())
+
+    async def identify(self, claim: Claim) -> Nodes:
+        """Return the client of the user that a claim proves. An unknown name stands for `default`.
+
+        Raises:
+            Problem: the claim is wrong (401), or no node can check it (503).
+        """
+        if claim.named:
+            found = self._connected(claim.named) or await self._named(claim)
+        else:
+            found = await self._default(claim.passwords)
+        if found is None:
+            raise Unauthorized()
+        return found
+
+    async def log_in(self, login: Login) -> Nodes:
+        """Return the client of exactly this user; raises as `identify` does."""
+        if login.user == DEFAULT_USER:
+            return await self.identify(Claim(passwords=[login.password] if login.password else []))
+        found = self._connected([login]) or await self._verified([login])
+        if found is None:
+            raise Unauthorized()
+        return found
+
+    async def require(self, nodes: Nodes, rule: str, *argv: Word) -> None:
+        """Check that a user has the ACL `rule`, by running a harmless command that needs it.
+
+        Raises:
+            Problem: the login has ended (401), the rule is missing (403), or nobody knows (503).
+        """
+        verdict = nodes.permitted.get(rule, True if nodes.login.user == DEFAULT_USER else None)
+        try:
+            (reply,) = await self._ask(nodes, [argv], verdict is not None)
+            verdict = not (isinstance(reply, ResponseError) and is_denial(reply))
+            nodes.permitted[rule] = verdict
+        except OSError:
+            if verdict is None:
+                raise unavailable("No node is reachable to check the user's permissions") from None
+        if not verdict:
+            raise Problem(403, f"NOPERM this route needs the ACL rule {rule}, which the user lacks")
+
+    def close(self) -> None:
+        """Close all connections."""
+        for nodes in self._clients.values():
+            nodes.pool.close()
+
+    async def _named(self, claim: Claim) -> Nodes | None:
+        """Try the likely reading first, because each wrong one appears in ACL LOG."""
+        default = None
+        credentials = self._credentials
+        if (
+            any(map(credentials.knows, claim.passwords))
+            or (claim.is_token and not credentials.hashes)
+            or await self._anonymous()
+        ):
+            default = await self._default(claim.passwords)
+        if default is None:
+            return await self._verified(claim.named)
+        has_password = default.login != ANONYMOUS
+        if claim.is_token and has_password:
+            return default
+        lookup = ("ACL", "GETUSER", claim.named[0].user)
+        try:
+            (user,) = await self._ask(default, [lookup], has_password)
+        except OSError:
+            if has_password and self._clients.keys().isdisjoint(claim.named):
+                return default
+            return await self._verified(claim.named)
+        if user is None:
+            return default
+        found = await self._verified(claim.named)
+        return (found or default) if isinstance(user, ResponseError) else found
+
+    async def _default(self, passwords: Sequence[bytes]) -> Nodes | None:
+        credentials = self._credentials
+        logins = [Login(DEFAULT_USER, password) for password in passwords]
+        if found := self._connected(logins):
+            return found
+        if known := [login for login in logins if credentials.knows(login.password)]:
+            return await self._verified(known, is_trusted=True)
+        if credentials.hashes and not logins:
+            return None
+        if anonymous := await self._anonymous():  # the node would accept any password
+            return None if credentials.hashes else anonymous
+        try:
+            return await self._verified(logins)
+        except Problem:
+            if credentials.hashes:  # no node answers, so only these count
+                return None
+            raise
+
+    async def _anonymous(self) -> Nodes | None:
+        """Return the client of `default` if that user needs no password."""
+        try:
+            found = self._connected([ANONYMOUS]) or await self._verified([ANONYMOUS], self._is_open)
+        except Problem:
+            return None
+        self._is_open = found is not None
+        return found
+
+    def _connected(self, logins: Sequence[Login]) -> Nodes | None:
+        for login in logins:
+            nodes = self._clients.get(login)
+            if nodes is not None and nodes.pool.is_connected:
+                self._clients.move_to_end(login)
+                return nodes
+        return None
+
+    async def _verified(self, logins: Sequence[Login], is_trusted: bool = False) -> Nodes | None:
+        """Return the client of the first login that a node accepts.
+
+        If no node answers, a login passes if it `is_trusted`, or has been accepted before.
+        """
+        for login in sorted(logins, key=lambda each: each not in self._clients):
+            nodes = self._clients.get(login) or Nodes(self._topology, login)
+            has_verdict = is_trusted or login in self._clients
+            try:
+                await self._ask(nodes, [], has_verdict)
+            except Unauthorized:
+                continue
+            except OSError:
+                if not has_verdict:
+                    raise unavailable("No node is reachable to check the password") from None
+            kept = self._clients.setdefault(login, nodes)
+            if kept is not nodes:  # a concurrent request was faster
+                nodes.pool.close()
+            if len(self._clients) > LOGINS_MAX:
+                self._clients.popitem(last=False)[1].pool.close()
+            return kept
+        return None
+
+    async def _ask(
+        self, nodes: Nodes, commands: Sequence[Sequence[Word]], has_verdict: bool
+    ) -> list[Any]:
+        """Send commands to the first node that answers; raises as `Pool.exchange` does."""
+        tried = set()
+        while (address := self._topology.default_node) not in tried:
+            tried.add(address)
+            try:
+                async with asyncio.timeout(RECHECK_SECONDS if has_verdict else FIRST_CHECK_SECONDS):
+                    return await nodes.pool.exchange(address, commands)
+            except Unauthorized:
+                self._clients.pop(nodes.login, nodes).pool.close()
+                raise
+            except OSError:
+                self._topology.avoid(address)
+        raise ConnectionError("no node is reachable")

@@ -1,0 +1,80 @@
+"""Reads the credentials of a request: Basic, Bearer, `_token` in the query, or a session."""
+
+import base64
+from urllib.parse import unquote_to_bytes
+
+from starlette.requests import Request
+
+from respkv.http.backend.client import Nodes
+from respkv.http.backend.connection import DEFAULT_USER, Login
+from respkv.http.backend.users import Claim, Users
+
+
+async def authenticate(request: Request) -> Nodes:
+    """Return the client of the request's user; raises as `Users.identify` does."""
+    users: Users = request.app.state.users
+    if (token := query_token(request)) is not None:
+        spellings = [unquote_to_bytes(each) for each in (token, token.replace(b"+", b" "))]
+        return await users.identify(_token_claim(spellings))
+    scheme, _, given = request.headers.get("authorization", "").encode("latin-1").partition(b" ")
+    scheme, given = scheme.lower(), given.strip(b" \t")
+    if scheme == b"bearer":  # percent-encoding allows what a header cannot hold
+        return await users.identify(_token_claim([_utf8(given), given, unquote_to_bytes(given)]))
+    # Before Basic, which a browser keeps sending once it has asked for a password.
+    if login := session_login(request):
+        return await users.log_in(login)
+    return await users.identify(_basic_claim(given) if scheme == b"basic" else Claim())
+
+
+def query_token(request: Request) -> bytes | None:
+    """Return the `_token` parameter of an Upstash request, still percent-encoded."""
+    query: bytes = request.scope["query_string"]
+    if query and request.scope["path"].startswith("/upstash"):
+        for parameter in query.split(b"&"):
+            if parameter.startswith(b"_token="):
+                return parameter.removeprefix(b"_token=")
+    return None
+
+
+def session_cookie(request: Request) -> str:
+    """Return the name of the session cookie. Browsers share cookies among a host's ports."""
+    return f"respkv_session_{request.scope['server'][1]}"
+
+
+def session_login(request: Request) -> Login | None:
+    """Return the login of the request's session, if it has one."""
+    if "cookie" not in request.headers:
+        return None
+    token = request.cookies.get(session_cookie(request), "")
+    login: Login | None = request.app.state.sessions.find(token)
+    return login
+
+
+def _token_claim(spellings: list[bytes]) -> Claim:
+    """A token is PASSWORD, or USER:PASSWORD."""
+    tokens = [token for token in dict.fromkeys(spellings) if token]
+    logins = [Login(*token.split(b":", 1)) for token in tokens if b":" in token]
+    passwords = [each.password for each in logins if each.user == DEFAULT_USER and each.password]
+    return Claim(_named(logins), passwords + tokens, is_token=True)
+
+
+def _basic_claim(encoded: bytes) -> Claim:
+    try:
+        pair = base64.b64decode(encoded, validate=True)
+    except ValueError:
+        return Claim()
+    logins = [Login(*each.partition(b":")[::2]) for each in dict.fromkeys([_utf8(pair), pair])]
+    return Claim(_named(logins), [login.password for login in logins if login.password])
+
+
+def _named(logins: list[Login]) -> list[Login]:
+    return [login for login in logins if login.user not in (b"", DEFAULT_USER)]
+
+
+def _utf8(data: bytes) -> bytes:
+    """Convert to UTF-8 from Latin-1, in which many clients send headers, unless it is UTF-8."""
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return data.decode("latin-1").encode()
+    return data

@@ -1,0 +1,53 @@
+"""HEAD and preconditions (RFC 9110) for all routes but `/kv/KEY`, which has its own."""
+
+from starlette.datastructures import Headers
+from starlette.responses import Response
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from respkv.http.preconditions import ALWAYS, Conditions, conditions_of
+from respkv.http.problems import Problem
+
+
+class HeadAndPreconditions:
+    """ASGI middleware that routes HEAD as GET, and honours or refuses each precondition."""
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Pass the request on.
+
+        Raises:
+            Problem: a precondition fails, or cannot be evaluated.
+        """
+        if scope["type"] == "http":
+            conditions = conditions_of(scope)
+            if scope["method"] == "HEAD":  # on a copy, so that the server still omits the body
+                scope = {**scope, "method": "GET", "is_head": True}
+            if conditions is not ALWAYS:
+                if scope["method"] != "GET" or scope["path"].startswith("/upstash"):
+                    raise Problem(
+                        412,
+                        "This route has no ETag: If-Match and If-None-Match can guard a write to "
+                        "/kv/KEY, and if_match one in /kv:batch. Nothing was changed",
+                    )
+                send = _conditional(conditions, scope, receive, send)
+        await self._app(scope, receive, send)
+
+
+def _conditional(conditions: Conditions, scope: Scope, receive: Receive, send: Send) -> Send:
+    """Return a `send` that replaces a successful response whose ETag fails the conditions."""
+    replacement: Response | None = None
+
+    async def send_checked(message: Message) -> None:
+        nonlocal replacement
+        if message.get("status") in (200, 304):
+            headers = Headers(raw=message["headers"])
+            kept = {name: value for name, value in headers.items() if name[:8] != "content-"}
+            replacement = conditions.failed_read(headers.get("etag", "").strip('"'), kept)
+            if replacement is not None:
+                await replacement(scope, receive, send)
+        if replacement is None:
+            await send(message)
+
+    return send_checked
