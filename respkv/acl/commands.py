@@ -3,9 +3,11 @@
 from typing import Final
 
 from respkv.acl.file import AclFile
+from respkv.acl.newer_commands import name_newer_commands, without_newer_commands
 from respkv.acl.selector import BadRule
 from respkv.acl.user import Unmatched, User, joined_selectors
 from respkv.commands.common.effects import run_logged
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import HOST_DEPENDENT, INTERNAL, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
@@ -17,11 +19,24 @@ NEED_UPGRADE: Final = (
     b"ERR ACL users are not supported by the previous release: upgrade all nodes, then run "
     b"'respkv cluster upgrade'"
 )
+NAMES_NEWER_COMMAND: Final = (
+    b"ERR an ACL rule names a command that the previous release does not know: upgrade all nodes, "
+    b"then run `respkv cluster upgrade`"
+)
 # Reasons to load an ACL file: ACL LOAD, startup with a changed file, any other startup.
 ORDERED: Final = b"ORDERED"
 EDITED: Final = b"EDITED"
 STARTED: Final = b"STARTED"
 _FLAGS: Final = WRITE | INTERNAL | HOST_DEPENDENT
+
+
+def upgrade_error(argv: Argv, semantics: int) -> bytes:
+    """Return the error if one of these commands needs newer semantics; otherwise empty bytes."""
+    if semantics < SEMANTICS:
+        return NEED_UPGRADE
+    if semantics < NEWER_COMMANDS_SEMANTICS and name_newer_commands(argv[2:]):
+        return NAMES_NEWER_COMMAND
+    return b""
 
 
 def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
@@ -39,7 +54,13 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
     name = argv[1]
     user = User(keyspace.users.rules.get(name, argv[2]))
     apply_rules(user, argv[3:])
-    return _change(keyspace, PUT, [name + b" " + user.describe()])
+    rules = user.describe()
+    if keyspace.semantics < NEWER_COMMANDS_SEMANTICS:
+        # The sender has checked this, but it may have learned of the upgrade before this leader.
+        if name_newer_commands([keyspace.users.rules.get(name, b""), *argv[3:]]):
+            raise CommandError(NAMES_NEWER_COMMAND)
+        rules = without_newer_commands(rules)
+    return _change(keyspace, PUT, [name + b" " + rules])
 
 
 @command(name="RESPKV.DELUSER", arity=-2, flags=_FLAGS, group="internal")
@@ -48,9 +69,12 @@ def delete_users(keyspace: Keyspace, argv: Argv) -> str:
     return _change(keyspace, DROP, [name for name in argv[1:] if name in keyspace.users.rules])
 
 
-def load_command(file: AclFile, reason: bytes) -> Argv:
+def load_command(file: AclFile, reason: bytes, semantics: int) -> Argv:
     """Return the RESPKV.LOADUSERS command for an ACL file."""
-    items = [name + b" " + rules for name, rules in file.rules.items()]
+    users = file.rules
+    if semantics < NEWER_COMMANDS_SEMANTICS and not file.names_newer_commands:
+        users = {name: without_newer_commands(rules) for name, rules in users.items()}
+    items = [name + b" " + rules for name, rules in users.items()]
     return [b"RESPKV.LOADUSERS", reason, file.digest, *items]
 
 

@@ -3,6 +3,7 @@
 from hashlib import sha256
 from typing import Final
 
+from respkv.acl.newer_commands import name_newer_commands
 from respkv.acl.selector import UNKNOWN, BadRule, has_whitespace
 from respkv.acl.user import DEFAULT, Unmatched, User, joined_selectors
 
@@ -29,6 +30,11 @@ class AclFile:
     def is_empty(self) -> bool:
         """Whether the file has no `user` line."""
         return not self._words
+
+    @property
+    def names_newer_commands(self) -> bool:
+        """Whether a rule names a command that release 0.2.0 lacks."""
+        return any(map(name_newer_commands, self._words.values()))
 
     def add(self, where: bytes, number: int, words: list[bytes]) -> None:
         """Parse the words of one line."""

@@ -5,8 +5,10 @@ from functools import cache
 from typing import Final
 
 from respkv.acl.denial import CHANNEL, COMMAND, KEY, Denial
+from respkv.acl.newer_commands import granted_only_by_name
 from respkv.acl.used_keys import used_keys
 from respkv.commands.common.glob import matcher
+from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import commands, find
 from respkv.commands.table import ACL_CATEGORIES, ADMIN, INTERNAL, NO_AUTH, Argv, Command
 from respkv.errors import CommandError
@@ -68,6 +70,7 @@ class Category:
                 if name in each.categories:
                     self.members.add(each.name)
                     self.affected.add(each.name)
+        self.members &= RELEASED_NAMES  # so that every release normalizes to the same categories
 
     def mostly_in(self, names: set[bytes]) -> bool:
         """Return whether more than half of the category's members are in `names`."""
@@ -89,6 +92,7 @@ class Selector:
 
     def __init__(self) -> None:
         self.commands: set[bytes] = set()  # names
+        self._granted_by_name: set[bytes] = set()
         self.later_commands = False  # also allow commands added by later releases
         # Commands allowed only with these first arguments
         self.first_arguments: dict[bytes, list[bytes]] = {}
@@ -144,10 +148,18 @@ class Selector:
         for name in names:
             self.first_arguments.pop(name, None)
 
+    def _grant(self, command: Command) -> None:
+        self._change(_with_subcommands(command), allowed=True)
+        self._granted_by_name.update(_with_subcommands(command))
+
+    def revoke_unintended(self) -> None:
+        """Finish reading stored rules; see `respkv.acl.newer_commands`."""
+        self.commands -= granted_only_by_name(self.commands) - self._granted_by_name
+
     def _allow(self, name: bytes) -> None:
         container, bar, last = name.rpartition(b"|")
         if not bar:
-            self._change(_with_subcommands(_command(name)), allowed=True)
+            self._grant(_command(name))
             return
         command = _command(container)
         if command.is_subcommand:
@@ -155,7 +167,7 @@ class Selector:
         if not last or has_whitespace(last):
             raise BadRule(SYNTAX)
         if command.subcommands:
-            self._change([_command(name).name], allowed=True)
+            self._grant(_command(name))
         elif last not in self.first_arguments.setdefault(command.name, []):
             self.first_arguments[command.name].append(last)
 
@@ -267,6 +279,7 @@ class Selector:
             uncovered -= chosen.affected
             granted = granted - chosen.affected if sign == b"-" else granted | chosen.affected
             words.append(sign + b"@" + chosen.name)
+        granted -= granted_only_by_name(self.commands) & self.commands
         for command in commands():
             for each in (command, *command.subcommands.values()):
                 is_allowed = each.name in self.commands

@@ -25,7 +25,7 @@ _RESET: Final = (
 
 
 class User:
-    """The user that results from applying `rules` to a new user without permissions."""
+    """The user that results from applying stored `rules` to a new user without permissions."""
 
     def __init__(self, rules: bytes = b"") -> None:
         self.is_on = False
@@ -36,6 +36,8 @@ class User:
         self.selectors: list[Selector] = []
         for rule in joined_selectors(rules.split()):
             self.apply(rule)
+        for selector in (self.root, *self.selectors):
+            selector.revoke_unintended()
 
     def apply(self, rule: bytes) -> None:
         """Apply one ACL rule.

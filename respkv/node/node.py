@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from itertools import count
 from typing import Any, Final
 
-from respkv.acl.commands import NEED_UPGRADE, SEMANTICS
+from respkv.acl.commands import upgrade_error
 from respkv.commands.table import (
     LOADING,
     Command,
@@ -15,7 +15,7 @@ from respkv.commands.table import (
 )
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
-from respkv.entry import SEMANTICS as NEWEST_SEMANTICS
+from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function, Libraries
 from respkv.keyspace.command_stats import CommandStats
@@ -172,6 +172,7 @@ class Node:
             runtime.now_ms,
             self._confirm_acl,
             self.change_users,
+            self.semantics_in_use,
             process.persist_users,
             self.close_soon,
             self._users_changed,
@@ -309,7 +310,7 @@ class Node:
 
     def semantics_in_use(self) -> int:
         """Return the semantics that every member of the cluster is known to support."""
-        return NEWEST_SEMANTICS if self.cluster is None else self.cluster.view.semantics
+        return SEMANTICS if self.cluster is None else self.cluster.view.semantics
 
     def must_wait(self, client: Session, command: Command, writes: bool) -> bool:
         """Return whether CLIENT PAUSE holds this command. `writes`: the command may write.
@@ -342,8 +343,8 @@ class Node:
     def change_users(self, argv: Argv, client: Client) -> None:
         """Submit an ACL change for all partitions. The client receives OK or an error."""
         router = self.router
-        if self.cluster is not None and self.cluster.view.semantics < SEMANTICS:
-            client.reply(CommandError(NEED_UPGRADE))
+        if error := upgrade_error(argv, self.semantics_in_use()):
+            client.reply(CommandError(error))
         elif isinstance(router, ClusterRouter):
             router.users.submit(argv, client)
         else:

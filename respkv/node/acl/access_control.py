@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from respkv.acl.commands import EDITED, NEED_UPGRADE, STARTED, load_command
+from respkv.acl.commands import EDITED, NAMES_NEWER_COMMAND, NEED_UPGRADE, STARTED, load_command
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.file import AclFile
 from respkv.acl.sort_patterns import sort_denial
@@ -84,6 +84,7 @@ class AccessControl:
         now_ms: Callable[[], int],
         confirm: Callable[[Callable[[bool], None]], None],
         change: Callable[[Argv, Client], None],
+        semantics_in_use: Callable[[], int],
         persist: Callable[[dict[bytes, bytes]], None],
         close: Callable[[Session], None],
         on_changed: Callable[[], None],
@@ -119,6 +120,7 @@ class AccessControl:
         self._now_ms = now_ms
         self._confirm_acl = confirm
         self._change = change
+        self._semantics_in_use = semantics_in_use
         self._persist = persist
         self._on_changed = on_changed
         self._close = close
@@ -257,7 +259,7 @@ class AccessControl:
             waiting, self._waiting_for_file = self._waiting_for_file, []
             if isinstance(reply, CommandError):
                 # Enforce the file locally until the log accepts it, so that an operator can log in.
-                is_lasting = reply.text.startswith((NEED_UPGRADE, b"MISCONF"))
+                is_lasting = reply.text.startswith((NEED_UPGRADE, NAMES_NEWER_COMMAND, b"MISCONF"))
                 if is_lasting and reply.text != self._file_refusal:
                     self._file_refusal = reply.text
                     logger.warning(
@@ -279,7 +281,8 @@ class AccessControl:
         self._waiting_for_file.append(done)
         if len(self._waiting_for_file) == 1:
             internal_client = InternalClient(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
-            self._change(load_command(file, EDITED if is_edited else STARTED), internal_client)
+            argv = load_command(file, EDITED if is_edited else STARTED, self._semantics_in_use())
+            self._change(argv, internal_client)
 
     # --- changes -----------------------------------------------------------------------------
 

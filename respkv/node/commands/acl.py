@@ -222,7 +222,7 @@ def load(session: Connection, argv: Argv) -> Reply:
         session.node.users.record_file(file.digest)
         return OK
 
-    return _change(session, load_command(file, ORDERED), finish)
+    return _change(session, load_command(file, ORDERED, session.node.semantics_in_use()), finish)
 
 
 @command(name="ACL|SAVE", arity=2, flags=_ADMIN, group="server")

@@ -1,0 +1,110 @@
+"""Newer commands, options and ACL rules wait for `respkv cluster upgrade`."""
+
+from collections.abc import Iterator
+from random import Random
+
+import pytest
+
+from respkv.acl.commands import ORDERED, apply_rules, load_command, upgrade_error
+from respkv.acl.file import parse_acl_file
+from respkv.acl.newer_commands import name_newer_commands, without_newer_commands
+from respkv.acl.selector import all_names, categories
+from respkv.acl.user import User
+from respkv.commands.common.released import RELEASED_NAMES
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.commands.introspection.describe import find
+from respkv.commands.table import CONNECTION
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+
+PREVIOUS = NEWER_COMMANDS_SEMANTICS - 1
+UPGRADE = "run `respkv cluster upgrade`"
+# The reads come first: after the upgrade, they must work before any new entry is logged.
+READS = ["BITCOUNT k 0", "ZSCAN {k}z 0 NOSCORES", "DIGEST k", "ZRANK {k}z a WITHSCORE"]
+WRITES = ["SET k new IFEQ old", "BITOP ONE k {k}none", "DELEX k", "MSETEX 1 k new"]
+CALL = "return redis.call(unpack(ARGV))"
+# How release 0.2.0 stores `+@hash -@write`.
+READS_HASHES = b"on ~* -@all +@hash -hset -hmset -hsetnx -hdel -hincrby -hincrbyfloat"
+
+
+@pytest.fixture(params=[SimulatedCluster, SimulatedReplicatedCluster])
+def cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
+    """A cluster that still uses the previous semantics."""
+    with request.param() as cluster:
+        for each in cluster.nodes:
+            each.machine.member.view.semantics = PREVIOUS
+        cluster.advance(0.2)
+        yield cluster
+
+
+@pytest.fixture
+def node(cluster: SimulatedCluster) -> SimulatedNode:
+    """A node that serves the key k; in replicated mode, one that forwards writes."""
+    if isinstance(cluster, SimulatedReplicatedCluster):
+        return cluster.followers()[0]
+    return cluster.leader_of(b"k")
+
+
+def upgrade(cluster: SimulatedCluster) -> None:
+    for each in cluster.nodes:
+        each.machine.member.version_gate.learn(NEWER_COMMANDS_SEMANTICS)
+
+
+def replies_to(node: SimulatedNode, line: str) -> list[str]:
+    """Return the replies to a command alone, in a transaction, and in a script."""
+    script = ["EVAL_RO" if line in READS else "EVAL", CALL, "1", "k", *line.split()]
+    return [str(node.pipeline(*calls)) for calls in ([line], ["MULTI", line, "EXEC"], [script])]
+
+
+def test_commands_and_options_wait_for_the_upgrade(
+    cluster: SimulatedCluster, node: SimulatedNode
+) -> None:
+    assert node.pipeline("SET k old", "ZADD {k}z 1 a", "ZRANK {k}z a") == [b"OK", 1, 0]
+    assert node.call("EVAL", CALL, "1", "k", "ZRANK", "{k}z", "a") == 0
+    for line in READS + WRITES:
+        assert [UPGRADE in reply for reply in replies_to(node, line)] == [True] * 3, line
+    assert node.call("GET", "k") == b"old"
+    upgrade(cluster)
+    for line in READS + WRITES:
+        assert "Error" not in str(replies_to(node, line)), line
+    assert node.call("GET", "k") == b"new"
+
+
+def test_stored_rules_name_newer_commands_only_after_the_upgrade(
+    cluster: SimulatedCluster, node: SimulatedNode
+) -> None:
+    assert node.pipeline("ACL SETUSER u on ~* +@hash -@write") == [b"OK"]
+    assert not name_newer_commands(node.call("ACL", "LIST"))
+    for rule in ("-hsetex", "(+DELEX)", "+delex|k"):
+        assert UPGRADE in str(node.call("ACL", "SETUSER", "u", rule))
+    upgrade(cluster)
+    write = "ACL DRYRUN u HGETDEL k FIELDS 1 f"
+    assert b"no permissions" in node.pipeline(write)[0]
+    assert node.pipeline("ACL SETUSER u +hgetdel", write) == [b"OK", b"OK"]
+
+
+def test_an_acl_file_waits_only_if_it_names_a_newer_command() -> None:
+    for rules, waits in ((b"+@hash -@write", False), (b"+@all -delex", True)):
+        argv = load_command(parse_acl_file(b"file", b"user u " + rules), ORDERED, PREVIOUS)
+        assert bool(upgrade_error(argv, PREVIOUS)) == waits
+
+
+def test_a_read_only_user_of_the_previous_release_gains_no_write() -> None:
+    gained = User(READS_HASHES).root.commands - RELEASED_NAMES
+    assert gained == {b"HTTL", b"HPTTL", b"HEXPIRETIME", b"HPEXPIRETIME"}
+
+
+def test_storing_rules_keeps_their_meaning() -> None:
+    rng = Random(1)
+    names = sorted(all_names() - RELEASED_NAMES) + 3 * [b"@" + name for name in categories()]
+    for _ in range(200):
+        user = User(rng.choice((b"+@all", b"")))
+        apply_rules(user, [rng.choice((b"+", b"-")) + name for name in rng.sample(names, 5)])
+        allowed = user.root.commands
+        assert User(user.describe()).root.commands == allowed
+        before_upgrade = User(without_newer_commands(user.describe())).root.commands
+        assert before_upgrade & RELEASED_NAMES == allowed & RELEASED_NAMES
+
+
+def test_every_newer_command_that_can_be_logged_declares_its_semantics() -> None:
+    newer = map(find, all_names() - RELEASED_NAMES)
+    assert [each.name for each in newer if not (each.since or each.flags & CONNECTION)] == []
