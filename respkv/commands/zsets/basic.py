@@ -327,11 +327,11 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
         raise BadSyntax
     if zset.encoding(keyspace.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
-        return options.page_reply_with_values(0, members, list(scores), _listpack_score)
+        return options.page_reply_with_values(0, members, list(scores), listpack_score)
     return options.reply_with_values(zset.members, zset.scores, format_double)
 
 
-def _listpack_score(score: float) -> bytes:
+def listpack_score(score: float) -> bytes:
     """Format a score as ZSCAN does for a listpack, which prints integers without an exponent."""
     if abs(score) < 1 << 62 and score.is_integer():
         return b"%d" % int(score)

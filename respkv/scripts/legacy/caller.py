@@ -24,6 +24,7 @@ from respkv.commands.table import (
 from respkv.entry import DEFAULT_SEMANTICS
 from respkv.errors import CommandError, CrossSlot, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
+from respkv.scripts.legacy import reads
 from respkv.wire.reply import OK, Reply, SteppedReply, frozen
 
 NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
@@ -119,7 +120,7 @@ class Caller:
         if self._refuses_growth and flags & DENYOOM and not self.wrote:
             raise CommandError(OUT_OF_MEMORY)
         self.wrote = self.wrote or writes
-        reply = command.handler(keyspace, argv)
+        reply = reads.HANDLERS.get(command.name, command.handler)(keyspace, argv)
         reply = reply.finish() if isinstance(reply, SteppedReply) else frozen(reply)
         if isinstance(reply, CommandError):  # raised while the reply was computed
             raise reply

@@ -1,0 +1,63 @@
+"""Reads whose replies have changed since release 0.1.0, as that release answered them.
+
+A legacy script may write what it reads, so it must see the same elements in the same order.
+"""
+
+from typing import Final
+
+from respkv.commands.common.scan_options import ScanOptions, scan_options
+from respkv.commands.common.scores import LexRange
+from respkv.commands.hashes.basic import lookup_hash
+from respkv.commands.sets import lookup_set
+from respkv.commands.table import Argv, Handler
+from respkv.commands.zsets.basic import listpack_score, lookup_zset
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.values import Container
+from respkv.wire.reply import Reply, format_double
+
+
+def _parse(keyspace: Keyspace, argv: Argv, options: ScanOptions, value: Container) -> bool:
+    """Parse a scan's options; return whether the value is compact, and thus a single page."""
+    options.parse(argv, 3)
+    is_compact = value.encoding(keyspace.limits) in (b"listpack", b"intset")
+    if is_compact:
+        options.cursor, options.count = 0, len(value)
+    return is_compact
+
+
+def _hscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options, hash_ = scan_options(argv), lookup_hash(keyspace, argv[1])
+    if hash_ is None:
+        return [b"0", []]
+    _parse(keyspace, argv, options, hash_)
+    return options.reply_with_values(hash_.fields, hash_.values, bytes)
+
+
+def _sscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options, set_ = scan_options(argv), lookup_set(keyspace, argv[1])
+    if set_ is None:
+        return [b"0", []]
+    _parse(keyspace, argv, options, set_)
+    return options.reply(set_.members)
+
+
+def _zscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options, zset = scan_options(argv), lookup_zset(keyspace, argv[1])
+    if zset is None:
+        return [b"0", []]
+    render = listpack_score if _parse(keyspace, argv, options, zset) else format_double
+    return options.reply_with_values(zset.members, zset.scores, render)
+
+
+def _zlexcount(keyspace: Keyspace, argv: Argv) -> Reply:
+    wanted, zset = LexRange(argv[2], argv[3]), lookup_zset(keyspace, argv[1])
+    start, stop = (0, 0) if zset is None else wanted.ranks_of_equal_scores(zset)
+    return max(stop - start, 0)
+
+
+HANDLERS: Final[dict[bytes, Handler]] = {
+    b"HSCAN": _hscan,
+    b"SSCAN": _sscan,
+    b"ZSCAN": _zscan,
+    b"ZLEXCOUNT": _zlexcount,
+}

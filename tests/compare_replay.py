@@ -1,0 +1,94 @@
+"""Checks that the commands which a release refused have no effect when this version replays its log.
+
+python -m tests.compare_replay --released 403b70d [--count 3]
+
+A server of that release receives generated calls of every new or changed data command: alone, in a
+transaction, and in a script that stores the reply. It is killed, and this version opens its directory.
+"""
+
+import argparse
+import socket
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from respkv.clock import SeededRng
+from respkv.keyspace.rdb.payload import seal
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, VALKEY_9
+from tests.commands.generated_calls import CallGenerator
+from tests.commands.newer.versions import is_changed
+from tests.commands.reference import Argv
+from tests.commands.test_every_command import is_deterministic
+from tests.conftest import ServerProcess
+from tests.fuzz.commands_search import declared
+from tests.harness.client import RawClient
+from tests.harness.releases import unpack
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+
+STORE_REPLY = b"redis.call('SET', KEYS[1], cjson.encode({redis.pcall(unpack(ARGV))}))"
+CHANGED_READS = ["SADD s 3 1 2", "SSCAN s 0", "ZADD z 1 a 2 b 0 d", "ZLEXCOUNT z - (c"]
+PAYLOADS = [
+    *[seal(b"\x00\x01v", version) for version in (REDIS_7_2, REDIS_8_8, VALKEY_9)],
+    seal(b"\x14\x09\x09\0\0\0\x01\0\x01\x01\xff", REDIS_7_0),  # a set in the encoding of Redis 7.2
+]
+
+
+def in_every_way(argv: Argv) -> list[Argv]:
+    """Return the call alone, in a transaction that is logged, and in a script."""
+    script = [b"EVAL", STORE_REPLY, b"1", b"reply to " + b" ".join(argv), *argv]
+    return [argv, [b"MULTI"], [b"INCR", b"transactions"], argv, [b"EXEC"], script]
+
+
+def pipelines(count: int) -> Iterator[list[Argv]]:
+    """Yield the calls. Each command has keys of its own, so that no other one hides its effect."""
+    for number, payload in enumerate(PAYLOADS):
+        yield in_every_way([b"RESTORE", b"restored:%d" % number, b"0", payload])
+    yield [argv for line in CHANGED_READS for argv in in_every_way(line.encode().split())]
+    for seed, command in enumerate(list(filter(is_changed, declared())) * count):
+        generator = CallGenerator(SeededRng(seed), b"%d:" % seed, newer=True)
+        calls = filter(is_deterministic, [generator.generate(command) for _ in range(8)])
+        yield generator.setup()
+        yield [each for argv in calls if b"BLOCK" not in argv for each in in_every_way(argv)]
+
+
+def contents(
+    server: ServerProcess, calls: Iterator[list[Argv]]
+) -> tuple[bytes, dict[bytes, bytes]]:
+    """Send the calls; return the digest of the data, and the DUMP of every key."""
+    address = "127.0.0.1", server.port
+    with RawClient(socket.create_connection(address, WAIT_TIMEOUT_SECONDS)) as client:
+        for pipeline in calls:
+            client.pipeline(*pipeline)
+        digest, keys = client.pipeline("DEBUG DIGEST", "KEYS *")
+        assert isinstance(digest, bytes), digest
+        return digest, dict(
+            zip(keys, client.pipeline(*[["DUMP", key] for key in keys]), strict=True)
+        )
+
+
+def main() -> int:
+    """Print the keys that differ after the replay; return 1 if there are any."""
+    parser = argparse.ArgumentParser(description="Replay a released log of refused commands.")
+    parser.add_argument("--released", required=True, metavar="COMMIT")
+    parser.add_argument("--count", type=int, default=3, help="sets of keys for each command")
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory() as scratch:
+        options = "--enable-debug-command", "yes", "--save", ""
+        old, new = [ServerProcess(Path(scratch) / "data", *options) for _ in range(2)]
+        old.python, old.source = sys.executable, unpack(arguments.released, Path(scratch))
+        with old:
+            old_digest, before = contents(old, pipelines(arguments.count))
+            old.lose_power()
+        assert not list(old.directory.rglob("snapshot-*")), "a snapshot would hide the log"
+        with new:
+            new_digest, after = contents(new, iter(()))
+    differing = sorted({key for key, _ in before.items() ^ after.items()})
+    for key in differing:
+        print(f"{key!r}\n    {before.get(key)!r:.200}\n    {after.get(key)!r:.200}")
+    print(f"{len(differing)} of {len(before)} keys differ; same digest: {old_digest == new_digest}")
+    return 1 if differing or old_digest != new_digest else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
