@@ -22,9 +22,13 @@ import respkv.commands.sets
 import respkv.commands.streams.append
 import respkv.commands.streams.entries
 import respkv.commands.streams.groups
+import respkv.commands.streams.idempotency
+import respkv.commands.streams.idle_claims
 import respkv.commands.streams.info
+import respkv.commands.streams.nack
 import respkv.commands.streams.pending
 import respkv.commands.streams.reads
+import respkv.commands.streams.references
 import respkv.commands.strings
 import respkv.commands.zsets.algebra
 import respkv.commands.zsets.basic

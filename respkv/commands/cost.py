@@ -13,7 +13,9 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.sort import is_logged
+from respkv.commands.streams.append import TrimOptions
 from respkv.commands.streams.reads import ReadOptions
+from respkv.commands.streams.references import ACKED, DELREF, Policy
 from respkv.commands.table import EXPANDS, INTERNAL, Argv, Command, keys_of
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
@@ -153,9 +155,22 @@ def _delivery_count(values: Values, argv: Argv) -> int:
             group = stream.groups[options.group]
             if after == b">":
                 count += _undelivered(stream, group)
+                count += len(group.pending) if options.min_idle_ms >= 0 else 0
             else:
                 count += _pending(group, options.consumer)
     return count
+
+
+def _trimmed_singly(values: Values, argv: Argv) -> int:
+    """Return how many entries XTRIM or XADD may trim one by one, as DELREF and ACKED do."""
+    stream = values.get(argv[1])
+    if not isinstance(stream, Stream) or len(stream) <= LONG_ITEMS:
+        return 0
+    options = TrimOptions()
+    options.parse(None, argv, adds=argv[0].upper() == b"XADD")
+    if not options.trims or options.policy not in (DELREF, ACKED):
+        return 0
+    return Policy(stream, options.policy).trim_size(options.maxlen, options.minid, options.limit)
 
 
 def _consumer_pending(values: Values, argv: Argv) -> int:
@@ -182,6 +197,7 @@ _ESTIMATORS: Final[dict[bytes, Callable[[Values, Argv], int]]] = {
     b"ZREMRANGEBYRANK": partial(_range_size, 1, RANK),
     b"ZREMRANGEBYSCORE": partial(_range_size, 1, SCORE),
     b"ZREMRANGEBYLEX": partial(_range_size, 1, LEX),
+    **dict.fromkeys(b"XADD XTRIM".split(), _trimmed_singly),
     b"XREADGROUP": _delivery_count,
     b"XGROUP|DELCONSUMER": _consumer_pending,
 }

@@ -62,6 +62,7 @@ class BlockedCalls:
         self.by_token: dict[bytes, BlockedCall] = {}
         self.by_key: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = {}
         self.bound_by_key: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = {}
+        self.claiming: dict[BlockedCallId, BlockedCall] = {}  # XREADGROUP CLAIM: time serves them
         # With a plain dict, finding the first key would walk over all keys served before it.
         self.ready: OrderedDict[tuple[int, bytes], None] = OrderedDict()
         self.answered: list[tuple[BlockedCallId, object]] = []
@@ -71,6 +72,8 @@ class BlockedCalls:
         self.term = term
         call_id = (call.index, call.position)
         self.by_id[call_id] = call
+        if call.bound and call.argv[1] == b"CLAIM":
+            self.claiming[call_id] = call
         for key in call.keys:
             self.by_key.setdefault((call.db, key), {})[call_id] = call
             if call.bound:
@@ -128,6 +131,8 @@ class BlockedCalls:
         call = self.by_id.pop(call_id, None)
         if call is None:
             return False
+        if call.bound:
+            self.claiming.pop(call_id, None)
         if call.token:
             del self.by_token[call.token]
         for key in call.keys:

@@ -158,9 +158,11 @@ class Deployment:
             group[b"consumers"] = list(map(_pairs, group[b"consumers"]))
             for holder in (group, *group[b"consumers"]):
                 for pending in holder[b"pending"]:
-                    pending[-2] -= shift_ms
+                    pending[-2] -= shift_ms if pending[-2] else 0  # 0: released by XNACK
             for consumer in group[b"consumers"]:
                 consumer[b"seen-time"] -= shift_ms
+                if consumer[b"active-time"] != -1:
+                    consumer[b"active-time"] -= shift_ms
         return stream
 
 

@@ -17,6 +17,7 @@ def without_delivery_times(state):
     for group in state.keys[0, b"stream"][1][b"groups"]:
         for holder in (group, *group[b"consumers"]):
             holder.pop(b"seen-time", None)
+            holder.pop(b"active-time", None)
             for pending in holder[b"pending"]:
                 del pending[-2]
     return state

@@ -20,7 +20,7 @@ EXCLUDED: Final = frozenset(
     """SPOP SRANDMEMBER HRANDFIELD ZRANDMEMBER RANDOMKEY DUMP RESTORE RESTORE-ASKING MIGRATE WAIT
     TTL PTTL TIME INFO LASTSAVE SAVE BGSAVE SHUTDOWN DEBUG COMMAND MEMORY|USAGE MEMORY|STATS
     MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE OBJECT|FREQ OBJECT|IDLETIME OBJECT|REFCOUNT
-    XINFO|CONSUMERS XINFO|STREAM XPENDING PFDEBUG PFSELFTEST PUBLISH SPUBLISH SWAPDB MOVE
+    XINFO|CONSUMERS XINFO|GROUPS XINFO|STREAM XPENDING PFDEBUG PFSELFTEST PUBLISH SPUBLISH SWAPDB MOVE
     EXPIRETIME PEXPIRETIME DBSIZE HTTL HPTTL""".split()
 )
 
@@ -76,6 +76,7 @@ BY_NAME: Final = {
     "consumer": Words("c other"),
     "groupname": Words("g", "nogroup"),
     "id": Words("0 1-1 2-0 5-* 7-7 $ >", "x - 1 18446744073709551615-18446744073709551615"),
+    "stream-id": Words("1-1 2-0", "9-9 x"),
     "last-id": Words("2-0 9-9", "1-1 x $"),
     "max-deleted-entry-id": Words("1-1 2-0", "9-9 x"),
     "entries-added": Words("5 100", "1 -1 x"),
@@ -145,6 +146,8 @@ def _keys_of(group: str) -> Words:
 
 def has_newer_form(argv: Argv) -> bool:
     """Return whether a call is new by its argument count, or by a keyword that is also in JUNK."""
+    if argv[0].startswith(b"XREAD") and b"STREAMS" in argv:  # the error for an odd count changed
+        return b"+" in argv or (len(argv) - argv.index(b"STREAMS")) % 2 == 0
     count = {b"BITCOUNT": 3, b"ZRANK": 4, b"ZREVRANK": 4}.get(argv[0])
     return len(argv) == count or (b"AGGREGATE", b"COUNT") in pairwise(argv)
 

@@ -27,6 +27,8 @@ SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
 def is_deterministic(argv: Argv) -> bool:
     """Return whether the outcome in Redis depends on neither time nor hash order."""
     name, words = argv[0], {word.upper() for word in argv}
+    if {b"CLAIM", b"0", b">"} <= words:  # the reply has idle times
+        return False
     if name in (b"MSETEX", b"INCREX"):  # small numbers are their usual arguments
         return not any(word in (b"EX", b"PX") and time in SOON for word, time in pairwise(argv))
     if name.endswith((b"EXPIRE", b"SETEX")) or {b"EX", b"PX", b"BLOCK", b"IDLE"} & words:

@@ -6,9 +6,8 @@ from itertools import count
 from typing import Final
 
 from respkv.keyspace.rdb.hashes import ExpiringHash
-from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.streams import NeutralStream
-from respkv.keyspace.rdb.values import Neutral, dump_value
+from respkv.keyspace.rdb.values import Neutral, payload_of
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.stream import MAX_ID
@@ -88,8 +87,8 @@ def _expiring_hash_commands(key: bytes, hash_: ExpiringHash) -> Iterator[Command
 def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
     """Restore the groups first: no command sets a consumer's times, or claims a deleted entry."""
     groups = NeutralStream()
-    groups.groups = stream.groups
-    yield b"RESTORE", key, 0, seal(dump_value(("stream", groups)))
+    groups.groups, groups.producers = stream.groups, stream.producers
+    yield b"RESTORE", key, 0, payload_of(("stream", groups))
     for entry_id, items in stream.entries.range(0, MAX_ID, len(stream.entries)):
         yield b"XADD", key, _id_text(entry_id), *items
     yield (

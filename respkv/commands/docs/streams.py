@@ -7,6 +7,11 @@ from respkv.commands.docs.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
 _RANGE: Final = "O(log N + M) to return M entries of N"
 _EXCLUSIVE: Final = "A bound that starts with `(` is excluded from the range."
 _READ_COUNT: Final = "`ENTRIESREAD` sets the count from which the group's lag is computed."
+_POLICY: Final = "[condition(KEEPREF | DELREF | ACKED)]"
+_TRIM_POLICY: Final = "[condition(KEEPREF | DELREF | ACKED)@8.2.0]"
+_POLICY_ADDED: Final = "`KEEPREF`, `DELREF` and `ACKED` decide how trimming treats consumer groups."
+_IDS: Final = "IDS ids(numids:integer id...)"
+_BY_GROUPS: Final = "O(M * (log N + G)) for M IDs, N entries in the stream and G groups"
 
 TEXTS: Final = {
     "XACK": Text(
@@ -15,12 +20,19 @@ TEXTS: Final = {
         complexity="O(M log P) for M IDs and P pending entries",
         syntax="key group id...",
     ),
+    "XACKDEL": Text(
+        "Acknowledge pending entries and delete them; with ACKED, once no group needs them",
+        since="8.2.0",
+        complexity=_BY_GROUPS,
+        syntax=f"key group {_POLICY} {_IDS}",
+    ),
     "XADD": Text(
         "Write an entry at the end of a stream, optionally trim the stream, and return the "
         "entry's ID",
         since="5.0.0",
         complexity="O(1), plus O(M) if M entries are trimmed",
-        syntax="key [NOMKSTREAM@6.2.0] [trim(strategy(MAXLEN | MINID@6.2.0) [operator(==equal | "
+        syntax=f"key [NOMKSTREAM@6.2.0] {_TRIM_POLICY} [idmp(IDMPAUTO pid | IDMP idmp(pid iid))@8.6.0] "
+        "[trim(strategy(MAXLEN | MINID@6.2.0) [operator(==equal | "
         "~=approximately)] threshold [LIMIT count:integer@6.2.0])] id_or_auto(*=auto_id | id) "
         "field_value(field value)...",
         history=(
@@ -30,6 +42,7 @@ TEXTS: Final = {
                 "caps the trimming.",
             ),
             ("7.0.0", "An ID of the form `<ms>-*` gets the next free sequence number."),
+            ("8.2.0", _POLICY_ADDED),
         ),
         notes=("Trimming can delete existing entries, so the access counts as an update",),
     ),
@@ -46,6 +59,11 @@ TEXTS: Final = {
             ),
         ),
     ),
+    "XCFGSET": Text(
+        "Set how long and how many messages of each producer XADD remembers; a change forgets all",
+        since="8.6.0",
+        syntax="key [IDMP-DURATION idmp-duration:integer] [IDMP-MAXSIZE idmp-maxsize:integer]",
+    ),
     "XCLAIM": Text(
         "Reassign the named pending entries to a consumer, if they have been idle for long enough",
         since="5.0.0",
@@ -59,6 +77,12 @@ TEXTS: Final = {
         since="5.0.0",
         complexity="O(M log N) to delete M entries of N",
         syntax="key id...",
+    ),
+    "XDELEX": Text(
+        "Delete stream entries by ID, with a policy for the groups that still refer to them",
+        since="8.2.0",
+        complexity=_BY_GROUPS,
+        syntax=f"key {_POLICY} {_IDS}",
     ),
     "XGROUP": Text(
         "Manage a stream's consumer groups and their consumers",
@@ -98,16 +122,25 @@ TEXTS: Final = {
         syntax="key groupname id(id | $=new_id) [ENTRIESREAD entries_read:integer]",
         history=(("7.0.0", _READ_COUNT),),
     ),
+    "XIDMPRECORD": Text(
+        "Record which entry a producer's message became, as a rewritten AOF of Redis does",
+        since="8.6.2",
+        complexity="O(log N) for N entries",
+        syntax="key pid iid stream-id",
+    ),
     "XINFO": Text(
         "Describe a stream, its groups or their consumers",
         since="5.0.0",
         complexity=BY_SUBCOMMAND,
     ),
     "XINFO|CONSUMERS": Text(
-        "Return each consumer's name, pending count and idle time",
+        "Return each consumer's name, pending count, and time since its last attempt and success",
         since="5.0.0",
         complexity="O(C log C) for C consumers",
         syntax="key groupname",
+        history=(
+            ("7.2.0", "`idle` counts from the last attempt, `inactive` from the last success."),
+        ),
     ),
     "XINFO|GROUPS": Text(
         "Return each group's read position, lag, and consumer and pending counts",
@@ -141,6 +174,12 @@ TEXTS: Final = {
         since="5.0.0",
         syntax="key",
     ),
+    "XNACK": Text(
+        "Give up pending entries, so that any consumer can claim them without waiting",
+        since="8.8.0",
+        complexity="O(M log P) for M IDs and P pending entries",
+        syntax=f"key group mode(SILENT | FAIL | FATAL) {_IDS} [RETRYCOUNT count:integer] [FORCE]",
+    ),
     "XPENDING": Text(
         "Summarize or list the entries that a group has delivered and that are not yet "
         "acknowledged",
@@ -166,6 +205,7 @@ TEXTS: Final = {
         since="5.0.0",
         complexity="O(log N + M) per stream, to return M entries of N",
         syntax="[COUNT count:integer] [BLOCK milliseconds:integer] STREAMS streams(key... id...)",
+        history=(("7.4.0", "The ID `+` reads the last entry."),),
     ),
     "XREADGROUP": Text(
         "Deliver a group's unread entries to a consumer, optionally blocking, or reread its "
@@ -174,7 +214,8 @@ TEXTS: Final = {
         complexity="O(log N + M) per stream to deliver M new entries of N; O(M log N) to reread M "
         "pending ones",
         syntax="GROUP group_consumer(group consumer) [COUNT count:integer] "
-        "[BLOCK milliseconds:integer] [NOACK] STREAMS streams(key... id...)",
+        "[BLOCK milliseconds:integer] [CLAIM min-idle-time:integer@8.4.0] [NOACK] "
+        "STREAMS streams(key... id...)",
     ),
     "XREVRANGE": Text(
         "Read the stream entries between two IDs, newest first",
@@ -202,9 +243,10 @@ TEXTS: Final = {
         since="5.0.0",
         complexity="O(M) for M entries deleted",
         syntax="key trim(strategy(MAXLEN | MINID@6.2.0) [operator(==equal | "
-        "~=approximately)] threshold [LIMIT count:integer@6.2.0])",
+        f"~=approximately)] threshold [LIMIT count:integer@6.2.0]) {_TRIM_POLICY}",
         history=(
             ("6.2.0", "`MINID` trims by ID, and `LIMIT` caps the number of entries deleted."),
+            ("8.2.0", _POLICY_ADDED),
         ),
     ),
 }

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS, accepts_newer_option
 from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
@@ -65,7 +65,9 @@ def _load(keyspace: Keyspace, payload: bytes) -> Neutral:
     # Some migration tools put an old version on a value of a new type.
     if version > REDIS_7_0 or payload[0] > STREAM_2:
         accepts_newer_option(keyspace)
-    return load_value(payload, size, version)
+    return load_value(
+        payload, size, version, with_trailer=keyspace.semantics >= NEWER_COMMANDS_SEMANTICS
+    )
 
 
 class Options:

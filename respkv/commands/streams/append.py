@@ -3,7 +3,10 @@
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.streams.idempotency import content_id, record_message
 from respkv.commands.streams.ids import format_id, lookup_stream, parse_id, parse_new_id
+from respkv.commands.streams.references import KEEPREF, POLICIES, Policy
 from respkv.commands.table import DENYOOM, FAST, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.keyspace.event_classes import STREAM
@@ -14,12 +17,18 @@ from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, SEQUENCE_MASK
 ENTRY_BYTES_MAX: Final = 1 << 30  # all fields and values of one entry
 APPROXIMATE_LIMIT: Final = 100 * NODE_ENTRIES_MAX  # the most entries that "~" removes without LIMIT
 AUTOMATIC: Final = -1
+_NEWER_OPTIONS: Final = frozenset((*POLICIES, b"IDMP", b"IDMPAUTO", b"REPLAYED"))
 
 
 class TrimOptions:
     """The options of XTRIM, or those of XADD up to and including the entry ID.
 
-    `new_id` is AUTOMATIC for "*". `sequence_given` is False for "ms-*".
+    `new_id` is AUTOMATIC for "*". `sequence_given` is False for "ms-*". `producer` is empty without
+    IDMP or IDMPAUTO, and `message` without IDMP.
+
+    REPLAYED, an option of respkv's own, marks a call from the AOF or replication stream of Redis or
+    Valkey. They rewrite calls into forms that they refuse from clients: an exact trim with a LIMIT,
+    which does not apply, and IDMP with the ID that the entry was given.
     """
 
     def __init__(self) -> None:
@@ -32,13 +41,21 @@ class TrimOptions:
         self.id_at: int = 0
         self.new_id: int = AUTOMATIC
         self.sequence_given: bool = True
+        self.policy: bytes = b""
+        self.producer: bytes = b""
+        self.message: bytes = b""
+        self.is_replayed: bool = False
 
     def trim(self, stream: Stream) -> int:
         """Trim the stream, and return the number of entries removed."""
+        if self.policy and self.policy != KEEPREF:
+            return Policy(stream, self.policy).trim(self.maxlen, self.minid, self.limit)
         return stream.trim(self.maxlen, self.minid, self.approximate, self.limit)
 
-    def parse(self, argv: Argv, adds: bool) -> None:
+    def parse(self, keyspace: Keyspace | None, argv: Argv, adds: bool) -> None:
         """Parse the options, starting at argv[2]; `adds` is True for XADD.
+
+        With a `keyspace`, newer options are accepted only if its semantics allow them.
 
         Raises:
             CommandError: an option is unknown, malformed or conflicts with another.
@@ -61,13 +78,50 @@ class TrimOptions:
             elif adds and option == b"NOMKSTREAM":
                 self.no_mkstream = True
                 at += 1
+            elif (
+                option in _NEWER_OPTIONS
+                and (keyspace is None or accepts_newer_option(keyspace))
+                and (words := self._parse_newer(argv, at, adds))
+            ):
+                at += words
             elif adds:
                 self.new_id, self.sequence_given = parse_new_id(argv[at])
                 break
             else:
                 raise BadSyntax
         self.id_at = at
+        if self.is_replayed:
+            self.limit = 0 if self.approximate else -1
+        elif self.producer and self.new_id != AUTOMATIC:
+            raise CommandError(
+                b"ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"
+            )
         self._check_limit(adds)
+
+    def _parse_newer(self, argv: Argv, at: int, adds: bool) -> int:
+        """Parse one of `_NEWER_OPTIONS`; return how many words it has, 0 if it is out of place."""
+        option = argv[at].upper()
+        if option == b"REPLAYED":
+            self.is_replayed = True
+            return 1
+        if option in POLICIES:
+            if self.policy:
+                return 0
+            self.policy = option
+            return 1
+        words = 3 if option == b"IDMP" else 2
+        if not adds or at + words > len(argv):
+            return 0
+        if self.producer:
+            raise CommandError(b"ERR syntax error, IDMP/IDMPAUTO specified multiple times")
+        self.producer = argv[at + 1]
+        if not self.producer:
+            raise CommandError(b"ERR syntax error, %b requires a non-empty producer ID" % option)
+        if option == b"IDMP":
+            self.message = argv[at + 2]
+            if not self.message:
+                raise CommandError(b"ERR syntax error, IDMP requires a non-empty idempotent ID")
+        return words
 
     def _parse_strategy(self, argv: Argv, at: int, more: int, maxlen: bool) -> int:
         if self.trims:
@@ -106,7 +160,7 @@ class TrimOptions:
          tips=VARIES)  # fmt: skip
 def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     options = TrimOptions()
-    options.parse(argv, adds=True)
+    options.parse(keyspace, argv, adds=True)
     items = argv[options.id_at + 1 :]
     if not items or len(items) % 2:
         raise WrongArity(b"xadd")
@@ -117,6 +171,13 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     if stream is None and options.no_mkstream:
         return None
     last_id = 0 if stream is None else stream.last_id
+    if options.producer:
+        options.message = options.message or content_id(items)
+        if not options.is_replayed or options.new_id <= last_id:
+            # A replayed call without a new ID was a duplicate, even if its record has expired here.
+            original = None if stream is None else _count_duplicate(keyspace, stream, options)
+            if original is not None or options.is_replayed:
+                return original
     entry_id = _new_id(last_id, options, keyspace.to_unix_ms(keyspace.now_ms))
     size = 0
     for item in items:
@@ -127,6 +188,8 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
         stream = Stream()
         keyspace.set(key, stream)
     stream.append(entry_id, items)
+    if options.producer:
+        record_message(keyspace, stream, options.producer, options.message, entry_id)
     keyspace.notify(STREAM, b"xadd", key)
     if options.trims and options.trim(stream):
         keyspace.notify(STREAM, b"xtrim", key)
@@ -137,7 +200,7 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
 @command(arity=-4, flags=WRITE, group="stream", keys=(1, 1, 1), access="RW delete", tips=VARIES)
 def xtrim(keyspace: Keyspace, argv: Argv) -> int:
     options = TrimOptions()
-    options.parse(argv, adds=False)
+    options.parse(keyspace, argv, adds=False)
     stream = lookup_stream(keyspace, argv[1])
     if stream is None:
         return 0
@@ -146,6 +209,17 @@ def xtrim(keyspace: Keyspace, argv: Argv) -> int:
         keyspace.modified(argv[1])
         keyspace.notify(STREAM, b"xtrim", argv[1])
     return removed
+
+
+def _count_duplicate(keyspace: Keyspace, stream: Stream, options: TrimOptions) -> bytes | None:
+    """If the producer has sent this message before, count it and return its entry's ID."""
+    if stream.producers is None:
+        return None
+    record = stream.producers.find(options.producer, options.message, keyspace.now_ms)
+    if record is None:
+        return None
+    stream.producers.count_duplicate()
+    return format_id(record.entry_id)
 
 
 def _new_id(last_id: int, options: TrimOptions, now_ms: int) -> int:

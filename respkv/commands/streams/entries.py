@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.streams.ids import (
+    existing_stream,
     format_id,
     lookup_stream,
     parse_end,
@@ -12,7 +13,7 @@ from respkv.commands.streams.ids import (
 )
 from respkv.commands.streams.incremental import snapshot_if_long
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
-from respkv.errors import BadSyntax, CommandError, NoSuchKey
+from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Entry
@@ -90,9 +91,7 @@ def xsetid(keyspace: Keyspace, argv: Argv) -> str:
                     b"ERR The ID specified in XSETID is smaller than the provided "
                     b"max_deleted_entry_id"
                 )
-    stream = lookup_stream(keyspace, argv[1])
-    if stream is None:
-        raise NoSuchKey
+    stream = existing_stream(keyspace, argv[1])
     if len(stream):
         if last_id < stream.last_entry_id():
             raise CommandError(
@@ -103,7 +102,7 @@ def xsetid(keyspace: Keyspace, argv: Argv) -> str:
                 b"ERR The entries_added specified in XSETID is smaller than the target stream "
                 b"length"
             )
-    stream.last_id = last_id
+    stream.set_last_id(last_id)
     if entries_added >= 0:
         stream.entries_added = entries_added
     if max_deleted_id:

@@ -1,6 +1,7 @@
 """Consumer groups: XGROUP and XACK."""
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.ids import lookup_stream, parse_any_id, parse_id
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command, container
@@ -104,7 +105,19 @@ def consumer_of(keyspace: Keyspace, key: bytes, group: Group, name: bytes) -> Co
     """Return the named consumer of a group, creating it if needed."""
     if name not in group.consumers:
         keyspace.notify(STREAM, b"xgroup-createconsumer", key)
-    return group.consumer(name, keyspace.now_ms)
+    consumer = group.consumer(name, keyspace.now_ms)
+    if not has_newer_groups(keyspace):
+        consumer.active_ms = consumer.seen_ms
+    return consumer
+
+
+def has_newer_groups(keyspace: Keyspace) -> bool:
+    """Return whether groups behave as in Valkey, not as in Redis 7.0.
+
+    A read or claim that finds nothing then creates its consumer, which is seen but not active.
+    Redeliveries are kept in sequence, and reads are counted by the `strict` rules of `Stream`.
+    """
+    return keyspace.semantics >= NEWER_COMMANDS_SEMANTICS
 
 
 def _options(argv: Argv) -> tuple[bool, int]:

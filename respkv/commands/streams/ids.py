@@ -6,7 +6,7 @@ In memory an ID is a single integer, `ms << 64 | sequence`.
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.errors import CommandError, InvalidStreamId, WrongType
+from respkv.errors import CommandError, InvalidStreamId, NoSuchKey, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_node import SEQUENCE_MASK
@@ -75,6 +75,14 @@ def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
     if value is None or isinstance(value, Stream):
         return value
     raise WrongType
+
+
+def existing_stream(keyspace: Keyspace, key: bytes) -> Stream:
+    """Like `lookup_stream`, but raise NoSuchKey if the key does not exist."""
+    stream = lookup_stream(keyspace, key)
+    if stream is None:
+        raise NoSuchKey
+    return stream
 
 
 def radix_nodes(ids: list[int]) -> int:

@@ -5,12 +5,13 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.ids import format_id, lookup_stream, radix_nodes
+from respkv.commands.streams.ids import existing_stream, format_id, radix_nodes
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
-from respkv.errors import BadSubcommand, NoSuchGroupOfKey, NoSuchKey
+from respkv.errors import BadSubcommand, NoSuchGroupOfKey
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import MAX_ID, Entry, Stream
-from respkv.keyspace.types.stream_groups import UNKNOWN, Group, hashed_id
+from respkv.keyspace.types.stream_groups import NEVER, UNKNOWN, Consumer, Group, hashed_id
+from respkv.keyspace.types.stream_producers import Producers
 from respkv.wire.reply import Reply
 
 FULL_COUNT: Final = 10
@@ -21,9 +22,9 @@ container("XINFO", group="stream")
 @command(name="XINFO|STREAM", arity=-3, flags=READONLY, group="stream", keys=(2, 2, 1),
          access="RO access")  # fmt: skip
 def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
-    stream = _stream(keyspace, argv[2])
+    stream = existing_stream(keyspace, argv[2])
     if len(argv) == 3:
-        return _summary(stream) | {
+        return _summary(keyspace, stream) | {
             b"groups": len(stream.groups),
             b"first-entry": _edge(stream.range(0, MAX_ID, 1)),
             b"last-entry": _edge(stream.reverse_range(0, MAX_ID, 1)),
@@ -39,7 +40,7 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
             count = FULL_COUNT
     count = min(count, ALL) or ALL
     groups = [stream.groups[name] for name in sorted(stream.groups)]
-    return _summary(stream) | {
+    return _summary(keyspace, stream) | {
         b"entries": format_entries(stream.range(0, MAX_ID, count)),
         b"groups": [_full_group(keyspace, stream, group, count) for group in groups],
     }
@@ -49,13 +50,13 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     name="XINFO|GROUPS", arity=3, flags=READONLY, group="stream", keys=(2, 2, 1), access="RO access"
 )
 def xinfo_groups(keyspace: Keyspace, argv: Argv) -> Reply:
-    stream = _stream(keyspace, argv[2])
+    stream = existing_stream(keyspace, argv[2])
     return [
         {
             b"name": name,
             b"consumers": len(stream.groups[name].consumers),
             b"pending": len(stream.groups[name].deliveries),
-            **_progress(stream, stream.groups[name]),
+            **_progress(keyspace, stream, stream.groups[name]),
         }
         for name in sorted(stream.groups)
     ]
@@ -64,15 +65,17 @@ def xinfo_groups(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(name="XINFO|CONSUMERS", arity=4, flags=READONLY, group="stream", keys=(2, 2, 1),
          access="RO access", tips=VARIES)  # fmt: skip
 def xinfo_consumers(keyspace: Keyspace, argv: Argv) -> Reply:
-    stream = _stream(keyspace, argv[2])
+    stream = existing_stream(keyspace, argv[2])
     group = stream.groups.get(argv[3])
     if group is None:
         raise NoSuchGroupOfKey(argv[2], argv[3])
+    now_ms = keyspace.leader_ms
     return [
         {
             b"name": consumer.name,
             b"pending": len(consumer.pending),
-            b"idle": max(keyspace.leader_ms - consumer.seen_ms, 0),
+            b"idle": max(now_ms - consumer.seen_ms, 0),
+            **_activity(keyspace, b"inactive", consumer, max(now_ms - consumer.active_ms, 0)),
         }
         for consumer in group.in_order()
     ]
@@ -81,18 +84,31 @@ def xinfo_consumers(keyspace: Keyspace, argv: Argv) -> Reply:
 declare_help("XINFO", group="stream")
 
 
-def _stream(keyspace: Keyspace, key: bytes) -> Stream:
-    stream = lookup_stream(keyspace, key)
-    if stream is None:
-        raise NoSuchKey
-    return stream
+def _activity(keyspace: Keyspace, field: bytes, consumer: Consumer, ms: int) -> dict[bytes, Reply]:
+    if keyspace.limits.in_legacy_script:  # it may store the reply
+        return {}
+    return {field: NEVER if consumer.active_ms == NEVER else ms}
+
+
+def _idempotency(producers: Producers | None, now_ms: int) -> dict[bytes, Reply]:
+    if producers is None:
+        return {}
+    live = [each.producer for each in producers.records() if producers.is_live(each, now_ms)]
+    return {
+        b"idmp-duration": producers.duration_s,
+        b"idmp-maxsize": producers.maxsize,
+        b"pids-tracked": len(set(live)),
+        b"iids-tracked": len(live),
+        b"iids-added": producers.added,
+        b"iids-duplicates": producers.duplicates,
+    }
 
 
 def _edge(entries: list[Entry]) -> Reply:
     return format_entries(entries)[0] if entries else None
 
 
-def _summary(stream: Stream) -> dict[bytes, Reply]:
+def _summary(keyspace: Keyspace, stream: Stream) -> dict[bytes, Reply]:
     return {
         b"length": len(stream),
         b"radix-tree-keys": len(stream.nodes),
@@ -101,14 +117,15 @@ def _summary(stream: Stream) -> dict[bytes, Reply]:
         b"max-deleted-entry-id": format_id(stream.max_deleted_id),
         b"entries-added": stream.entries_added,
         b"recorded-first-entry-id": format_id(stream.first_id),
+        **_idempotency(stream.producers, keyspace.leader_ms),
     }
 
 
-def _progress(stream: Stream, group: Group) -> dict[bytes, Reply]:
+def _progress(keyspace: Keyspace, stream: Stream, group: Group) -> dict[bytes, Reply]:
     return {
         b"last-delivered-id": format_id(group.last_id),
         b"entries-read": None if group.entries_read == UNKNOWN else group.entries_read,
-        b"lag": stream.lag(group),
+        b"lag": stream.lag(group, strict=not keyspace.limits.in_legacy_script),
     }
 
 
@@ -116,28 +133,31 @@ def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) ->
     pending: list[Reply] = []
     for entry_id in group.pending.not_below(0, count):
         delivery = group.deliveries[hashed_id(entry_id)]
-        name = delivery.consumer.name
-        pending.append(
-            [format_id(entry_id), name, keyspace.to_unix_ms(delivery.time_ms), delivery.count]
-        )
+        owner = delivery.consumer
+        time_ms = 0 if owner is group.released else keyspace.to_unix_ms(delivery.time_ms)
+        pending.append([format_id(entry_id), owner.name, time_ms, delivery.count])
     consumers: list[Reply] = []
     for consumer in group.in_order():
         own: list[Reply] = []
         for entry_id in consumer.pending.not_below(0, count):
             delivery = group.deliveries[hashed_id(entry_id)]
             own.append([format_id(entry_id), keyspace.to_unix_ms(delivery.time_ms), delivery.count])
+        active_ms = keyspace.to_unix_ms(consumer.active_ms)
         consumers.append(
             {
                 b"name": consumer.name,
                 b"seen-time": keyspace.to_unix_ms(consumer.seen_ms),
+                **_activity(keyspace, b"active-time", consumer, active_ms),
                 b"pel-count": len(consumer.pending),
                 b"pending": own,
             }
         )
+    released = len(group.released.pending)
     return {
         b"name": group.name,
-        **_progress(stream, group),
+        **_progress(keyspace, stream, group),
         b"pel-count": len(group.deliveries),
+        **({b"nacked-count": released} if released else {}),
         b"pending": pending,
         b"consumers": consumers,
     }

@@ -1,9 +1,10 @@
 """The pending entries list (PEL) of a consumer group: XPENDING, XCLAIM and XAUTOCLAIM."""
 
+from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
-from respkv.commands.streams.groups import consumer_of
+from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, lookup_stream, parse_end, parse_id, parse_start
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
@@ -20,7 +21,7 @@ BATCH_IDS: Final = 128
 @command(arity=-3, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access", tips=VARIES)
 def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) == 3:
-        return _summary(_stream_and_group(keyspace, argv)[1])
+        return _summary(stream_and_group(keyspace, argv)[1])
     if not 6 <= len(argv) <= 9:
         raise BadSyntax
     at, min_idle_ms = 3, 0
@@ -31,7 +32,7 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
         at = 5
     count = parse_int64(argv[at + 2])
     start, end = parse_start(argv[at]), parse_end(argv[at + 1])
-    group = _stream_and_group(keyspace, argv)[1]
+    group = stream_and_group(keyspace, argv)[1]
     pending = group.pending
     if at + 3 < len(argv):
         consumer = group.consumers.get(argv[at + 3])
@@ -47,7 +48,9 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
                 return found
             delivery = group.deliveries[hashed_id(entry_id)]
             idle_ms = now_ms - delivery.time_ms
-            if not min_idle_ms or idle_ms >= min_idle_ms:
+            if delivery.consumer is group.released:
+                found.append([format_id(entry_id), b"", -1, delivery.count])
+            elif not min_idle_ms or idle_ms >= min_idle_ms:
                 name = delivery.consumer.name
                 found.append([format_id(entry_id), name, max(idle_ms, 0), delivery.count])
         if not ids:
@@ -60,10 +63,11 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
     arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update", tips=VARIES
 )
 def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
-    stream, group = _stream_and_group(keyspace, argv)
+    stream, group = stream_and_group(keyspace, argv)
     options = ClaimOptions(argv, keyspace.to_unix_ms(keyspace.now_ms))
     time_ms = keyspace.to_log_ms(options.time_ms)
     group.last_id = max(group.last_id, options.last_id)
+    claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
     claimed: list[Reply] = []
     for entry_id in options.ids:
         items = stream.entry(entry_id)
@@ -73,15 +77,11 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         delivery = group.delivery(entry_id)
         if delivery is None and not options.force:
             continue
-        if delivery is not None and keyspace.now_ms - delivery.time_ms < options.min_idle_ms:
-            continue
-        # The consumer is created only once it claims an entry.
-        consumer = consumer_of(keyspace, argv[1], group, argv[3])
         if delivery is None:
-            delivery = Delivery(consumer, time_ms, 1)
+            delivery = Delivery(group.released, time_ms, 1)
             group.add(entry_id, delivery)
-        group.reassign(entry_id, delivery, consumer)
-        delivery.time_ms = time_ms
+        if not claimant.claim(entry_id, delivery, time_ms):
+            continue
         if options.retry_count >= 0:
             delivery.count = options.retry_count
         elif not options.just_id:
@@ -97,7 +97,8 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     min_idle_ms = _parse_ms(argv[4], b"min-idle-time argument for XAUTOCLAIM")
     start = parse_start(argv[5])
     count, just_id = _autoclaim_options(argv)
-    stream, group = _stream_and_group(keyspace, argv)
+    stream, group = stream_and_group(keyspace, argv)
+    claimant = Claimant(keyspace, argv, group, min_idle_ms)
     claimed: list[Reply] = []
     deleted: list[bytes] = []
     attempts = count * ATTEMPTS_PER_CLAIM
@@ -113,16 +114,36 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
                 deleted.append(format_id(entry_id))
                 continue
             delivery = group.deliveries[hashed_id(entry_id)]
-            if keyspace.now_ms - delivery.time_ms < min_idle_ms:
+            if not claimant.claim(entry_id, delivery, keyspace.now_ms):
                 continue
-            group.reassign(entry_id, delivery, consumer_of(keyspace, argv[1], group, argv[3]))
-            delivery.time_ms = keyspace.now_ms
             if not just_id:
                 delivery.count_one()
             claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
         if not ids:
             return [b"0-0", claimed, deleted]
         start = ids[-1] + 1
+
+
+class Claimant:
+    """The consumer argv[3], to which one call of XCLAIM or XAUTOCLAIM gives entries."""
+
+    def __init__(self, keyspace: Keyspace, argv: Argv, group: Group, min_idle_ms: int) -> None:
+        self._group = group
+        self._now_ms = keyspace.now_ms
+        self._min_idle_ms = min_idle_ms
+        self._is_newer = has_newer_groups(keyspace)
+        self._get_consumer = partial(consumer_of, keyspace, argv[1], group, argv[3])
+        self._consumer = self._get_consumer() if self._is_newer else None
+
+    def claim(self, entry_id: int, delivery: Delivery, time_ms: int) -> bool:
+        """Take an entry that has no consumer or has been idle for long enough; return if it did."""
+        is_owned = delivery.consumer is not self._group.released
+        if is_owned and self._now_ms - delivery.time_ms < self._min_idle_ms:
+            return False
+        consumer = self._consumer or self._get_consumer()
+        consumer.active_ms = self._now_ms
+        self._group.reassign(entry_id, delivery, consumer, time_ms, self._is_newer)
+        return True
 
 
 class ClaimOptions:
@@ -209,7 +230,8 @@ def _summary(group: Group) -> Reply:
     return [len(pending), format_id(pending.first()), format_id(pending.last()), consumers]
 
 
-def _stream_and_group(keyspace: Keyspace, argv: Argv) -> tuple[Stream, Group]:
+def stream_and_group(keyspace: Keyspace, argv: Argv) -> tuple[Stream, Group]:
+    """Return the stream argv[1] and its group argv[2], or raise NoSuchGroup."""
     stream = lookup_stream(keyspace, argv[1])
     group = None if stream is None else stream.groups.get(argv[2])
     if stream is None or group is None:

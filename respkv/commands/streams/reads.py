@@ -2,13 +2,19 @@
 
 from typing import Final
 
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms, serves
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.groups import consumer_of
+from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, lookup_stream, parse_id
-from respkv.commands.streams.incremental import RangeSnapshot, incremental_read, snapshot_if_long
+from respkv.commands.streams.incremental import (
+    EntryReply,
+    RangeSnapshot,
+    incremental_read,
+    snapshot_if_long,
+)
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
@@ -21,24 +27,29 @@ NEW: Final = MAX_ID  # the ID ">": entries not yet delivered to any consumer of 
 
 
 class ReadOptions:
-    """The arguments of XREAD and XREADGROUP; `timeout_ms` is negative without BLOCK."""
+    """The arguments of XREAD and XREADGROUP.
 
-    def __init__(self, argv: Argv, grouped: bool) -> None:
+    `timeout_ms` is negative without BLOCK, and `min_idle_ms` without CLAIM. With a `keyspace`,
+    CLAIM is accepted only if its semantics allow it.
+    """
+
+    def __init__(self, argv: Argv, grouped: bool, keyspace: Keyspace | None = None) -> None:
         self.count: int = 0
         self.timeout_ms: int = -1
+        self.min_idle_ms: int = -1
         self.has_group: bool = False
         self.group: bytes = b""
         self.consumer: bytes = b""
         self.noack: bool = False
         self.keys: list[bytes] = []
         self.ids: list[bytes] = []
-        self._parse(argv, grouped)
+        self._parse(argv, grouped, keyspace)
         if not self.keys:
             raise BadSyntax
         if self.has_group != grouped:
             raise CommandError(b"ERR Missing GROUP option for XREADGROUP")
 
-    def _parse(self, argv: Argv, grouped: bool) -> None:
+    def _parse(self, argv: Argv, grouped: bool, keyspace: Keyspace | None) -> None:
         at = 1
         while at < len(argv):
             more = len(argv) - at - 1
@@ -50,40 +61,45 @@ class ReadOptions:
                 self.count = max(parse_int64(argv[at + 1]), 0)
                 at += 2
             elif option == b"STREAMS" and more:
-                self._parse_streams(argv[at + 1 :])
+                if more % 2:
+                    raise _unbalanced(grouped, keyspace)
+                middle = at + 1 + more // 2
+                self.keys, self.ids = argv[at + 1 : middle], argv[middle:]
                 return
             elif option == b"GROUP" and more >= 2:
                 if not grouped:
-                    raise CommandError(
-                        b"ERR The GROUP option is only supported by XREADGROUP. You called XREAD "
-                        b"instead."
-                    )
+                    raise _only_for_groups(option)
                 self.has_group = True
                 self.group, self.consumer = argv[at + 1], argv[at + 2]
                 at += 3
             elif option == b"NOACK":
                 if not grouped:
-                    raise CommandError(
-                        b"ERR The NOACK option is only supported by XREADGROUP. You called XREAD "
-                        b"instead."
-                    )
+                    raise _only_for_groups(option)
                 self.noack = True
                 at += 1
+            elif (
+                option == b"CLAIM" and more and (keyspace is None or accepts_newer_option(keyspace))
+            ):
+                self._parse_claim(argv[at + 1], grouped)
+                at += 2
             else:
                 raise BadSyntax
 
-    def _parse_streams(self, streams: list[bytes]) -> None:
-        if len(streams) % 2:
-            raise CommandError(
-                b"ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
-                b"specified."
-            )
-        half = len(streams) // 2
-        self.keys, self.ids = streams[:half], streams[half:]
+    def _parse_claim(self, raw: bytes, grouped: bool) -> None:
+        if not grouped:
+            raise _only_for_groups(b"CLAIM")
+        min_idle_ms = int64_or_none(raw)
+        if min_idle_ms is None:
+            raise CommandError(b"ERR min-idle-time is not an integer or out of range")
+        if min_idle_ms < 0:
+            raise CommandError(b"ERR min-idle-time must be a positive integer")
+        self.min_idle_ms = min_idle_ms
 
     def blocked_argv(self, name: bytes, ids: list[bytes]) -> Argv:
         """Return the argv to store with a blocked call; `ids` must already have "$" resolved."""
         argv = [name, b"COUNT", b"%d" % self.count if self.count else BLOCKED_COUNT]
+        if self.min_idle_ms >= 0:  # first, where `BlockedCalls` looks for it
+            argv[1:1] = [b"CLAIM", b"%d" % self.min_idle_ms]
         if self.has_group:
             argv += [b"GROUP", self.group, self.consumer]
         if self.noack:
@@ -91,10 +107,31 @@ class ReadOptions:
         return [*argv, b"STREAMS", *self.keys, *ids]
 
 
+def blocked_claim(argv: Argv) -> tuple[bytes, int]:
+    """Return the group and the minimum idle time in a `blocked_argv` with CLAIM."""
+    return argv[6], int(argv[2])
+
+
+def _unbalanced(grouped: bool, keyspace: Keyspace | None) -> CommandError:
+    words = (b"'xreadgroup'", b">") if grouped else (b"'xread'", b"$")
+    if keyspace is not None and keyspace.limits.in_legacy_script:  # it may store the text
+        words = (b"XREAD", b"$")
+    return CommandError(
+        b"ERR Unbalanced %b list of streams: for each stream key an ID or '%b' must be specified."
+        % words
+    )
+
+
+def _only_for_groups(option: bytes) -> CommandError:
+    return CommandError(
+        b"ERR The %b option is only supported by XREADGROUP. You called XREAD instead." % option
+    )
+
+
 @command(arity=-4, flags=READONLY | BLOCKING, group="stream",
          specs=(KeySpec("RO access", (1, -1, 1), keyword="STREAMS", limit=2),))  # fmt: skip
 def xread(keyspace: Keyspace, argv: Argv) -> Reply:
-    options = ReadOptions(argv, grouped=False)
+    options = ReadOptions(argv, grouped=False, keyspace=keyspace)
     streams: list[Stream | None] = []
     after: list[int] = []
     for key, raw_id in zip(options.keys, options.ids, strict=True):
@@ -102,6 +139,8 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
         streams.append(stream)
         if raw_id == b"$":
             after.append(0 if stream is None else stream.last_id)
+        elif raw_id == b"+" and accepts_newer_option(keyspace):
+            after.append(_before_last(stream))
         elif raw_id == b">":
             raise CommandError(
                 b"ERR The > ID can be specified only when calling XREADGROUP using the GROUP "
@@ -118,8 +157,17 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
         return _new_entries_reply(new, options.count or ALL)
     if options.timeout_ms < 0:
         return NULL_ARRAY
-    blocked = options.blocked_argv(b"XREAD", [format_id(last) for last in after])
+    ids = [
+        raw_id if raw_id == b"+" else format_id(last)
+        for raw_id, last in zip(options.ids, after, strict=True)
+    ]
+    blocked = options.blocked_argv(b"XREAD", ids)
     return block(keyspace, blocked, options.keys, options.timeout_ms)
+
+
+def _before_last(stream: Stream | None) -> int:
+    """Resolve the ID "+". As in Valkey, it finds nothing if the last entry added was deleted."""
+    return 0 if stream is None else max(stream.last_id - 1, 0)
 
 
 def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Reply:
@@ -143,7 +191,7 @@ def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Repl
 @command(arity=-7, flags=WRITE | BLOCKING, group="stream",
          specs=(KeySpec("RO access", (4, -1, 1), keyword="STREAMS", limit=2),))  # fmt: skip
 def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
-    options = ReadOptions(argv, grouped=True)
+    options = ReadOptions(argv, grouped=True, keyspace=keyspace)
     streams: list[Stream] = []
     groups: list[Group] = []
     after: list[int] = []
@@ -153,11 +201,11 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         if stream is None or group is None:
             where = b" in XREADGROUP with GROUP option"
             raise NoSuchGroup(key, options.group, where)
-        if raw_id == b"$":
+        if raw_id == b"$" or (raw_id == b"+" and has_newer_groups(keyspace)):
             raise CommandError(
-                b"ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the "
+                b"ERR The %b ID is meaningless in the context of XREADGROUP: you want to read the "
                 b"history of this consumer by specifying a proper ID, or use the > ID to get new "
-                b"messages. The $ ID would just return an empty result set."
+                b"messages. The %b ID would just return an empty result set." % (raw_id, raw_id)
             )
         streams.append(stream)
         groups.append(group)
@@ -169,8 +217,14 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
             consumer = consumer_of(keyspace, key, group, options.consumer)
             history = _history(keyspace, stream, group, consumer, after[number], options.count)
             found.append((key, history))
+        elif options.min_idle_ms >= 0:
+            consumer_of(keyspace, key, group, options.consumer)
+            if entries := _claim_and_read(keyspace, key, stream, group, options):
+                found.append((key, entries))
         elif stream.last_entry_id() > group.last_id:
             found.append((key, _read_new(keyspace, key, stream, group, options)))
+        elif has_newer_groups(keyspace):
+            consumer_of(keyspace, key, group, options.consumer)
     if found:
         return PairMap(found)
     if options.timeout_ms < 0:
@@ -183,8 +237,9 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
 def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     options = ReadOptions(argv, grouped=False)
     stream = lookup_stream(keyspace, key)
-    last = parse_id(options.ids[options.keys.index(key)])
-    if stream is None or stream.last_id <= last:
+    raw_id = options.ids[options.keys.index(key)]
+    last = _before_last(stream) if raw_id == b"+" else parse_id(raw_id)
+    if stream is None or (stream.last_entry_id() if raw_id == b"+" else stream.last_id) <= last:
         return NOT_SERVED
     return PairMap([(key, format_entries(stream.range(last + 1, MAX_ID, options.count)))])
 
@@ -200,21 +255,52 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         raise CommandError(
             b"NOGROUP the consumer group this client was blocked on no longer exists"
         )
-    if stream.last_id <= group.last_id:
+    if options.min_idle_ms >= 0:
+        claimed = _claim_and_read(keyspace, key, stream, group, options)
+        return PairMap([(key, claimed)]) if claimed else NOT_SERVED
+    # XNACK and RESPKV.WAKE make a key ready without adding an entry.
+    if (stream.last_entry_id() if has_newer_groups(keyspace) else stream.last_id) <= group.last_id:
         return NOT_SERVED
     return PairMap([(key, _read_new(keyspace, key, stream, group, options))])
 
 
-def _read_new(
+def _claim_and_read(
     keyspace: Keyspace, key: bytes, stream: Stream, group: Group, options: ReadOptions
-) -> Reply:
-    """Deliver the group's undelivered entries to the consumer."""
+) -> list[Reply]:
+    """Deliver idle pending entries, then new ones; each with its idle time and past deliveries."""
+    now_ms, count = keyspace.now_ms, options.count or ALL
+    found: list[Reply] = []
+    if idle := stream.idle_entries(group, now_ms - options.min_idle_ms, count):
+        consumer = consumer_of(keyspace, key, group, options.consumer)
+        consumer.active_ms = now_ms
+        for entry_id in idle:
+            delivery = group.deliveries[hashed_id(entry_id)]
+            idle_ms = min(now_ms - delivery.time_ms, INT64_MAX)
+            found.append([format_id(entry_id), stream.entry(entry_id), idle_ms, delivery.count])
+            group.reassign(entry_id, delivery, consumer, now_ms, in_sequence=True)
+            delivery.count_one()
+    if len(idle) < count and stream.last_entry_id() > group.last_id:
+        new = _read_new(keyspace, key, stream, group, options, len(idle))
+        found += [[*entry, 0, 0] for entry in new]
+    return found
+
+
+def _read_new(
+    keyspace: Keyspace,
+    key: bytes,
+    stream: Stream,
+    group: Group,
+    options: ReadOptions,
+    claimed: int = 0,
+) -> list[EntryReply]:
+    """Deliver the group's undelivered entries to the consumer, `claimed` fewer than COUNT."""
     consumer = consumer_of(keyspace, key, group, options.consumer)
-    entries = stream.range(group.last_id + 1, MAX_ID, options.count or ALL)
+    entries = stream.range(group.last_id + 1, MAX_ID, (options.count or ALL) - claimed)
     entry_ids = [entry_id for entry_id, _ in entries]
-    stream.advance(group, entry_ids)
+    stream.advance(group, entry_ids, strict=has_newer_groups(keyspace))
     if not options.noack:
         group.deliver(entry_ids, consumer, keyspace.now_ms)
+        consumer.active_ms = keyspace.now_ms
     return format_entries(entries)
 
 
@@ -223,13 +309,14 @@ def _history(
 ) -> Reply:
     """Redeliver the consumer's pending entries; deleted entries have a null body."""
     found: list[Reply] = []
+    in_sequence = has_newer_groups(keyspace)
     for entry_id in consumer.pending.not_below(after + 1, count or ALL):
         items = stream.entry(entry_id)
         if items is None:
             found.append([format_id(entry_id), NULL_ARRAY])
         else:
             delivery = group.deliveries[hashed_id(entry_id)]
-            delivery.time_ms = keyspace.now_ms
+            group.reassign(entry_id, delivery, consumer, keyspace.now_ms, in_sequence)
             delivery.count_one()
             found.append([format_id(entry_id), items])
     return found

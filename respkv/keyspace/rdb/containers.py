@@ -7,7 +7,7 @@ from typing import Any, Final
 from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.hashes import ExpiringHash
-from respkv.keyspace.rdb.streams import NeutralGroup, NeutralStream, Pending
+from respkv.keyspace.rdb.streams import NeutralConsumer, NeutralGroup, NeutralStream, Pending
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash
@@ -51,10 +51,7 @@ def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
             at if at == NEVER else max(shifted_ms(at, by_ms), 0) for at in content.deadlines
         ]
     if by_ms and isinstance(content, NeutralStream):
-        for group in content.groups:
-            group.consumers = [(name, shifted_ms(seen, by_ms)) for name, seen in group.consumers]
-            for pending in group.pending:
-                pending.time_ms = shifted_ms(pending.time_ms, by_ms)
+        content.shift_times(by_ms)
     return neutral
 
 
@@ -114,18 +111,21 @@ def _stream(neutral: NeutralStream) -> Stream:
     stream.last_id = neutral.last_id
     stream.max_deleted_id = neutral.max_deleted_id
     stream.entries_added = neutral.entries_added
+    stream.producers = neutral.producers
     for each in neutral.groups:
         entries_read = each.entries_read
         if entries_read is None:
-            entries_read = stream.entries_up_to(each.last_id)
+            entries_read = stream.entries_up_to(each.last_id, strict=False)
         group = Group(each.name, each.last_id, entries_read)
-        for name, seen_ms in each.consumers:
-            group.consumers[name] = Consumer(name, seen_ms)
+        for name, seen_ms, active_ms in each.consumers:
+            group.consumers[name] = Consumer(name, seen_ms, active_ms)
         for pending in each.pending:
-            if pending.consumer is not None:
-                consumer = group.consumers[pending.consumer]
-                delivery = Delivery(consumer, pending.time_ms, pending.deliveries)
-                group.add(pending.entry_id, delivery)
+            owner = (
+                group.released if pending.consumer is None else group.consumers[pending.consumer]
+            )
+            group.add(pending.entry_id, Delivery(owner, pending.time_ms, pending.deliveries))
+        for entry_id in each.released:
+            group.release(entry_id, group.deliveries[hashed_id(entry_id)])
         stream.groups[each.name] = group
     return stream
 
@@ -136,15 +136,17 @@ def _stream_content(stream: Stream) -> NeutralStream:
     neutral.last_id = stream.last_id
     neutral.max_deleted_id = stream.max_deleted_id
     neutral.entries_added = stream.entries_added
+    neutral.producers = stream.producers
     for group in stream.groups.values():
         each = NeutralGroup(group.name, group.last_id, group.entries_read)
-        each.consumers = [(consumer.name, consumer.seen_ms) for consumer in group.in_order()]
-        ids = group.pending.all()
-        deliveries = map(group.deliveries.__getitem__, map(hashed_id, ids))
-        each.pending = [
-            Pending(entry_id, delivery.time_ms, delivery.count, delivery.consumer.name)
-            for entry_id, delivery in zip(ids, deliveries, strict=True)
+        each.consumers = [
+            NeutralConsumer(one.name, one.seen_ms, one.active_ms) for one in group.in_order()
         ]
+        for entry_id in group.pending.all():
+            delivery = group.deliveries[hashed_id(entry_id)]
+            owner = None if delivery.consumer is group.released else delivery.consumer.name
+            each.pending.append(Pending(entry_id, delivery.time_ms, delivery.count, owner))
+        each.released = group.released_in_order()
         neutral.groups.append(each)
     return neutral
 

@@ -6,15 +6,14 @@ from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb import hashes, values
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
 from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.streams import STREAM_TYPES
 
 ITEM_BYTES: Final = 100  # overhead per member
 PACKED_TIMES: Final = 8  # items of a few bytes take this many times more as objects
 NODES_MAX: Final = 1_000  # nodes that are sampled; the rest is extrapolated
 
 _PLAIN: Final = frozenset((values.LIST, values.SET, values.ZSET, values.HASH, values.ZSET_2))
-_IN_NODES: Final = frozenset(
-    (values.LIST_QUICKLIST, values.LIST_QUICKLIST_2, values.STREAM, values.STREAM_2)
-)
+_IN_NODES: Final = frozenset((values.LIST_QUICKLIST, values.LIST_QUICKLIST_2, *STREAM_TYPES))
 
 
 def estimate_payload_memory(payload: bytes) -> int:

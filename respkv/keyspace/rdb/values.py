@@ -27,7 +27,14 @@ from respkv.keyspace.rdb.primitives import (
     pack_string,
     pack_strings,
 )
-from respkv.keyspace.rdb.streams import dump_stream, load_stream
+from respkv.keyspace.rdb.streams import (
+    STREAM_TYPES,
+    NeutralStream,
+    dump_stream,
+    dump_trailer,
+    load_stream,
+    load_trailer,
+)
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
 
 Neutral = tuple[str, Any]
@@ -44,7 +51,6 @@ SET_INTSET: Final = 11
 ZSET_ZIPLIST: Final = 12
 HASH_ZIPLIST: Final = 13
 LIST_QUICKLIST: Final = 14
-STREAM: Final = 15
 HASH_LISTPACK: Final = 16
 ZSET_LISTPACK: Final = 17
 LIST_QUICKLIST_2: Final = 18
@@ -55,14 +61,21 @@ NODE_PLAIN: Final = 1  # a quicklist node that holds one long item
 _NODE_PACKED: Final = 2
 
 
-def load_value(body: bytes, size: int = -1, version: int = REDIS_7_0) -> Neutral:
+def load_value(
+    body: bytes, size: int = -1, version: int = REDIS_7_0, with_trailer: bool = True
+) -> Neutral:
     """Return the value in the first `size` bytes; bytes after it are ignored, as in Redis.
+
+    The exception is the trailer that `payload_of` gives a stream, if `with_trailer`.
 
     Raises:
         BadDataFormat: there is no value, or it is empty.
     """
     reader = Reader(body, size)
-    return read_value(reader, reader.byte(), version)
+    value = read_value(reader, reader.byte(), version)
+    if with_trailer and value[0] == "stream":
+        load_trailer(reader, value[1])
+    return value
 
 
 def read_value(reader: Reader, kind: int, version: int) -> Neutral:
@@ -81,8 +94,8 @@ def read_value(reader: Reader, kind: int, version: int) -> Neutral:
         return "hash", _checked(_hash_items(kind, reader), 2)
     if kind in (ZSET, ZSET_2):
         return "zset", _scored(kind, reader)
-    if kind in (STREAM, STREAM_2):
-        return "stream", load_stream(reader, kind == STREAM_2)
+    if kind in STREAM_TYPES:
+        return "stream", load_stream(reader, kind)
     if kind == ZSET_ZIPLIST:
         return "zset", _scores_parsed(ziplist_items(reader.string()))
     if kind == ZSET_LISTPACK:
@@ -94,13 +107,18 @@ def read_value(reader: Reader, kind: int, version: int) -> Neutral:
 
 def needed_version(value: Neutral) -> int:
     """Return the RDB version that holds all of a value; Valkey's, where Redis has one too."""
+    if isinstance(value[1], NeutralStream):
+        return value[1].needed_version()
     return VALKEY_9 if isinstance(value[1], ExpiringHash) else REDIS_7_0
 
 
 def payload_of(value: Neutral) -> bytes:
     """Return the payload for DUMP and RESTORE."""
     version = needed_version(value)
-    return seal(dump_value(value, version), version)
+    body = dump_value(value, version)
+    if value[0] == "stream" and version == REDIS_7_0:
+        body += dump_trailer(value[1])
+    return seal(body, version)
 
 
 def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
@@ -119,7 +137,7 @@ def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
     if name == "hash":
         return b"\x04" + pack_length(len(content) // 2) + pack_strings(content)
     if name == "stream":
-        return b"\x13" + dump_stream(content)
+        return dump_stream(content, version)
     parts = [b"\x05", pack_length(len(content))]
     for member, score in content:
         parts.append(pack_string(member))

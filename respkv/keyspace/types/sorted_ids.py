@@ -65,6 +65,11 @@ class SortedIds:
             del self._blocks[at]
             del self._firsts[at]
 
+    def discard(self, number: int) -> None:
+        """Remove a number if it is there."""
+        if self.not_below(number, 1) == [number]:
+            self.remove(number)
+
     def first(self) -> int:
         """Return the smallest number; there must be one."""
         return self._blocks[0][0]

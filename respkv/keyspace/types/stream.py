@@ -11,10 +11,12 @@ from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.stream_groups import UNKNOWN, Group, load_group
+from respkv.keyspace.types.stream_groups import UNKNOWN, Group, hashed_id, load_group
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
+from respkv.keyspace.types.stream_producers import Producers, load_producers
 from respkv.keyspace.types.values import LOADERS, Container
 
+EXTENDED_CODE: Final = 7  # the type code of a dump with state that semantics before 5 lack
 STREAM_BYTES: Final = 450  # an empty one
 MAX_ID: Final = (1 << 128) - 1
 COUNTER_MAX: Final = (1 << 63) - 1
@@ -44,6 +46,7 @@ class Stream(Container):
         self.max_deleted_id: int = 0
         self.entries_added: int = 0
         self.groups: dict[bytes, Group] = {}
+        self.producers: Producers | None = None  # None until idempotency is used
         self._nodes_bytes: int = 0  # of all nodes but the last
 
     def __len__(self) -> int:
@@ -86,13 +89,24 @@ class Stream(Container):
         self.last_id = self.nodes[-1].last
         self.entries_added = min(self.entries_added + count, COUNTER_MAX)
         if not self.length:
-            self._find_first()
+            self.find_first()
         self.length += count
 
     def entry(self, entry_id: int) -> list[bytes] | None:
         """Return an entry's alternating fields and values, None if the entry does not exist."""
         found = self._find(entry_id)
         return None if found is None else found[0].items_at(found[1])
+
+    def has_entry(self, entry_id: int) -> bool:
+        """Return whether an entry exists."""
+        return self._find(entry_id) is not None
+
+    def set_last_id(self, last_id: int) -> None:
+        """Overwrite the largest id ever given (XSETID)."""
+        if last_id < self.last_id:  # deleted entries can be added again; see `idle_entries`
+            for group in self.groups.values():
+                group.drop_index()
+        self.last_id = last_id
 
     def pop_group(self, name: bytes) -> "Stream":
         """Remove a group, and return it wrapped in an otherwise empty stream for lazy freeing."""
@@ -153,11 +167,11 @@ class Stream(Container):
         node.delete(position)
         self.length -= 1
         if not node.live:
-            self._drop_node(bisect_right(self.firsts, entry_id) - 1)
+            self.drop_node(bisect_right(self.firsts, entry_id) - 1)
         if entry_id > self.max_deleted_id:
             self.max_deleted_id = entry_id
         if entry_id == self.first_id or not self.length:
-            self._find_first()
+            self.find_first()
         return True
 
     def trim(self, maxlen: int, minid: int, approximate: bool, limit: int) -> int:
@@ -188,7 +202,7 @@ class Stream(Container):
             if not self.nodes:
                 self._nodes_bytes = 0
         if removed:
-            self._find_first()
+            self.find_first()
         return removed
 
     def _trim_node(self, node: Node, maxlen: int, minid: int) -> int:
@@ -202,7 +216,13 @@ class Stream(Container):
                 removed += 1
         return removed
 
-    def _drop_node(self, at: int) -> None:
+    def trim_entry(self, node: Node, position: int) -> None:
+        """Remove one live entry as trimming does; the caller finishes with `find_first`."""
+        node.delete(position)
+        self.length -= 1
+
+    def drop_node(self, at: int) -> None:
+        """Remove the node at this position, which has no live entries."""
         del self.firsts[at]
         node = self.nodes.pop(at)
         if at < len(self.nodes):
@@ -220,7 +240,8 @@ class Stream(Container):
             return None
         return (node, position) if node.is_live(position) else None
 
-    def _find_first(self) -> None:
+    def find_first(self) -> None:
+        """Recompute `first_id`."""
         self.first_id = 0
         for node in self.nodes:
             if node.live:
@@ -228,18 +249,21 @@ class Stream(Container):
                 return
 
     # --- consumer group progress -------------------------------------------------------------
+    # `strict` selects Valkey's rules. Those of Redis 7.0 overlook some deleted entries, after which
+    # a group's lag never returns to 0; entries of semantics before 5 replay with them.
 
-    def has_deleted_from(self, entry_id: int) -> bool:
-        """Return whether XDEL may have left a gap at or after this id and after the first entry."""
-        return self.length > 0 and self.max_deleted_id >= max(entry_id, self.first_id)
+    def has_deleted_from(self, entry_id: int, strict: bool) -> bool:
+        """Return whether XDEL may have left a gap at or after this id."""
+        lowest = max(entry_id, 1 if strict else self.first_id)
+        return self.length > 0 and self.max_deleted_id >= lowest
 
-    def entries_up_to(self, entry_id: int) -> int:
+    def entries_up_to(self, entry_id: int, strict: bool) -> int:
         """Return how many entries were ever added up to this id, UNKNOWN if not computable."""
         if not self.entries_added:
             return 0
         if (not self.length and entry_id <= self.last_id) or entry_id == self.last_id:
             return self.entries_added
-        if entry_id > self.last_id:
+        if entry_id > self.last_id or (strict and 0 < entry_id < self.max_deleted_id):
             return UNKNOWN
         if self.max_deleted_id == 0 or self.max_deleted_id < self.first_id:
             if entry_id < self.first_id:
@@ -248,31 +272,51 @@ class Stream(Container):
                 return self.entries_added - self.length + 1
         return UNKNOWN
 
-    def lag(self, group: Group) -> int | None:
+    def lag(self, group: Group, strict: bool) -> int | None:
         """Return how many entries the group has not read yet, None if not computable."""
         if not self.entries_added:
             return 0
         entries_read = group.entries_read
-        if entries_read == UNKNOWN or self.has_deleted_from(group.last_id):
-            entries_read = self.entries_up_to(group.last_id)
+        if entries_read == UNKNOWN or self.has_deleted_from(group.last_id, strict):
+            entries_read = self.entries_up_to(group.last_id, strict)
         return None if entries_read == UNKNOWN else self.entries_added - entries_read
 
-    def advance(self, group: Group, entry_ids: list[int]) -> None:
+    def advance(self, group: Group, entry_ids: list[int], strict: bool) -> None:
         """Advance the group over ascending entries that it is about to read."""
         for position, entry_id in enumerate(entry_ids):
-            if group.entries_read != UNKNOWN and not self.has_deleted_from(entry_id):
+            start = group.last_id if strict else entry_id
+            has_gap = start < self.first_id or self.has_deleted_from(start, strict)
+            if group.entries_read != UNKNOWN and not has_gap:
                 read = group.entries_read + len(entry_ids) - position
                 group.entries_read = min(read, COUNTER_MAX)
                 break  # nothing was deleted after it either
             if self.entries_added:
-                group.entries_read = self.entries_up_to(entry_id)
+                group.entries_read = self.entries_up_to(entry_id, strict)
+            group.last_id = entry_id
         if entry_ids:
             group.last_id = entry_ids[-1]
+
+    def idle_entries(self, group: Group, latest_ms: int, count: int) -> list[int]:
+        """Return at most `count` pending entries last delivered by `latest_ms`, oldest first.
+
+        Deleted entries stay pending, but are skipped. They also leave the group's index, or every
+        call would walk over them again.
+        """
+        found: list[int] = []
+        for entry_id in group.oldest_first():
+            if self.has_entry(entry_id):
+                if len(found) == count or group.deliveries[hashed_id(entry_id)].time_ms > latest_ms:
+                    break
+                found.append(entry_id)
+            elif entry_id <= self.last_id:
+                group.unindex(entry_id)
+        return found
 
     # --- as a container ----------------------------------------------------------------------
 
     def references(self) -> int:
-        return self.length + sum([2 * len(group.deliveries) for group in self.groups.values()])
+        count = self.length + (0 if self.producers is None else self.producers.count)
+        return count + sum([2 * len(group.deliveries) for group in self.groups.values()])
 
     def encoding(self, limits: Limits) -> bytes:
         return b"stream"
@@ -280,6 +324,8 @@ class Stream(Container):
     def memory_bytes(self) -> int:
         nodes_bytes = STREAM_BYTES + self._nodes_bytes
         nodes_bytes += self.nodes[-1].memory_bytes() if self.nodes else 0
+        if self.producers is not None:
+            nodes_bytes += self.producers.memory_bytes
         return nodes_bytes + sum([group.memory_bytes() for group in self.groups.values()])
 
     def copy(self) -> "Stream":
@@ -289,9 +335,18 @@ class Stream(Container):
         other.length, other.entries_added = self.length, self.entries_added
         other.first_id, other.last_id = self.first_id, self.last_id
         other.max_deleted_id = self.max_deleted_id
-        other.groups = {name: load_group(each.dump(), 0)[0] for name, each in self.groups.items()}
+        other.groups = {name: each.copy() for name, each in self.groups.items()}
+        if self.producers is not None:
+            other.producers = load_producers(self.producers.dump(), 0)
         other._nodes_bytes = self._nodes_bytes
         return other
+
+    def _has_extension(self) -> bool:
+        groups = self.groups.values()
+        return self.producers is not None or any([group.has_extension() for group in groups])
+
+    def dump_code(self) -> int:
+        return EXTENDED_CODE if self._has_extension() else self.type_code
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         parts = [
@@ -306,6 +361,10 @@ class Stream(Container):
         ]
         parts += [node.dump() for node in self.nodes]
         parts += [group.dump() for group in self.groups.values()]
+        if self._has_extension():
+            parts += [group.dump_extension() for group in self.groups.values()]
+            if self.producers is not None:
+                parts.append(self.producers.dump())
         return b"".join(parts)
 
     def free_some(self, items: int) -> int:
@@ -319,7 +378,7 @@ class Stream(Container):
                 del self.groups[name]
                 return 1
             return freed
-        return 0
+        return 0 if self.producers is None else self.producers.free_some(items)
 
 
 def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
@@ -340,7 +399,12 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
     for _ in range(groups):
         group, at = load_group(dumped, at)
         stream.groups[group.name] = group
+    if at < len(dumped):
+        for group in stream.groups.values():
+            at = group.load_extension(dumped, at)
+    if at < len(dumped):
+        stream.producers = load_producers(dumped, at)
     return stream
 
 
-LOADERS[Stream.type_code] = load
+LOADERS[Stream.type_code] = LOADERS[EXTENDED_CODE] = load

@@ -1,5 +1,6 @@
 """Stream consumer groups: consumers and their pending entries lists (PEL)."""
 
+from collections.abc import Iterator
 from struct import Struct, pack, unpack_from
 from typing import Final
 
@@ -7,11 +8,14 @@ from respkv.keyspace.strings.packed import pack_items, unpack_items
 from respkv.keyspace.types.sorted_ids import SortedIds
 
 UNKNOWN: Final = -1  # the number of entries read cannot be determined
+NEVER: Final = -1  # the active time of a consumer that has not been given an entry
 DELIVERIES_MAX: Final = (1 << 63) - 1
 PENDING_BYTES: Final = 225  # measured: an object, a key, two numbers, slots in a dict and two lists
+AGE_KEY_BYTES: Final = 72
 CONSUMER_BYTES: Final = 600
 REBUILT_AT: Final = 1_000  # entries; removing this many one by one costs more than a pass over all
 
+_ID_MASK: Final = (1 << 128) - 1
 _HEADER: Final = Struct("<16sqIII")
 
 
@@ -25,21 +29,29 @@ def hashed_id(entry_id: int) -> bytes:
 
 
 class Consumer:
-    """A member of a group; `pending` has the ids of entries delivered to it."""
+    """A member of a group; `pending` has the ids of entries delivered to it.
 
-    def __init__(self, name: bytes, seen_ms: int) -> None:
+    `seen_ms` is its last attempt to read or claim, and `active_ms` the last that succeeded.
+    """
+
+    def __init__(self, name: bytes, seen_ms: int, active_ms: int) -> None:
         self.name = name
         self.seen_ms = seen_ms
+        self.active_ms = active_ms
         self.pending: SortedIds = SortedIds()
 
 
 class Delivery:
-    """A pending entry: its consumer, when it was delivered last, and how many times."""
+    """A pending entry: its consumer, when it was delivered last, and how many times.
 
-    def __init__(self, consumer: Consumer, time_ms: int, count: int) -> None:
+    `serial`, and then the id, orders the deliveries of one millisecond.
+    """
+
+    def __init__(self, consumer: Consumer, time_ms: int, count: int, serial: int = 0) -> None:
         self.consumer = consumer
         self.time_ms = time_ms
         self.count = count
+        self.serial = serial
 
     def count_one(self) -> None:
         """Count another delivery."""
@@ -57,12 +69,16 @@ class Group:
         self.consumers: dict[bytes, Consumer] = {}
         self.deliveries: dict[bytes, Delivery] = {}  # by `hashed_id`
         self.pending: SortedIds = SortedIds()
+        self.released = Consumer(b"", 0, NEVER)  # holds the entries without a consumer (XNACK)
+        self.serial = 0  # for new deliveries
+        # An index of `_age_key`s for XREADGROUP CLAIM. It is built on first use, and node-local.
+        self._by_age: SortedIds | None = None
 
     def consumer(self, name: bytes, now_ms: int) -> Consumer:
         """Return the consumer of that name, created if necessary, and note that it was seen now."""
         consumer = self.consumers.get(name)
         if consumer is None:
-            consumer = self.consumers[name] = Consumer(name, now_ms)
+            consumer = self.consumers[name] = Consumer(name, now_ms, NEVER)
         consumer.seen_ms = now_ms
         return consumer
 
@@ -77,31 +93,56 @@ class Group:
     def deliver(self, entry_ids: list[int], consumer: Consumer, now_ms: int) -> None:
         """Record the delivery of ascending entries; an already pending one restarts at count 1."""
         added: list[int] = []
+        serial = self.serial
         for entry_id in entry_ids:
             key = hashed_id(entry_id)
             delivery = self.deliveries.get(key)
             if delivery is None:
-                self.deliveries[key] = Delivery(consumer, now_ms, 1)
+                self.deliveries[key] = Delivery(consumer, now_ms, 1, serial)
                 added.append(entry_id)
             else:
-                self.reassign(entry_id, delivery, consumer)
-                delivery.time_ms = now_ms
+                self.reassign(entry_id, delivery, consumer, now_ms, in_sequence=False)
                 delivery.count = 1
         self.pending.add_some(added)
         consumer.pending.add_some(added)
+        if self._by_age is not None:
+            self._by_age.add_some(self._age_keys(added))
 
     def add(self, entry_id: int, delivery: Delivery) -> None:
         """Add a delivery of an entry that is not pending."""
         self.deliveries[hashed_id(entry_id)] = delivery
         self.pending.add(entry_id)
         delivery.consumer.pending.add(entry_id)
+        if self._by_age is not None:
+            self._by_age.add(self._age_key(entry_id, delivery))
 
-    def reassign(self, entry_id: int, delivery: Delivery, consumer: Consumer) -> None:
-        """Reassign a pending entry to `consumer`."""
+    def reassign(
+        self, entry_id: int, delivery: Delivery, consumer: Consumer, time_ms: int, in_sequence: bool
+    ) -> None:
+        """Give a pending entry to `consumer`, with a new delivery time.
+
+        `in_sequence` orders it between the earlier and the later deliveries of the same time.
+        """
+        if self._by_age is not None:
+            self._by_age.discard(self._age_key(entry_id, delivery))
         if delivery.consumer is not consumer:
             delivery.consumer.pending.remove(entry_id)
             consumer.pending.add(entry_id)
             delivery.consumer = consumer
+        delivery.time_ms, delivery.serial = time_ms, self.serial
+        if in_sequence:
+            delivery.serial += 1
+            self.serial += 2
+        if self._by_age is not None:
+            self._by_age.add(self._age_key(entry_id, delivery))
+
+    def release(self, entry_id: int, delivery: Delivery) -> None:
+        """Take a pending entry from its consumer; it then counts as idle since time 0."""
+        self.reassign(entry_id, delivery, self.released, 0, in_sequence=True)
+
+    def released_in_order(self) -> list[int]:
+        """Return the pending ids without a consumer, in the order of their release."""
+        return [key & _ID_MASK for key in sorted(self._age_keys(self.released.pending.all()))]
 
     def acknowledge(self, entry_id: int) -> bool:
         """Remove an entry from the PEL (XACK); return whether it was pending."""
@@ -110,7 +151,36 @@ class Group:
             return False
         self.pending.remove(entry_id)
         delivery.consumer.pending.remove(entry_id)
+        if self._by_age is not None:
+            self._by_age.discard(self._age_key(entry_id, delivery))
         return True
+
+    def oldest_first(self) -> Iterator[int]:
+        """Yield the pending ids: released ones in the order of release, then by delivery time."""
+        if self._by_age is None:
+            self._by_age = SortedIds()
+            self._by_age.extend(sorted(self._age_keys(self.pending.all())))
+        start = 0
+        while keys := self._by_age.not_below(start, 16):
+            for key in keys:
+                yield key & _ID_MASK
+            start = keys[-1] + 1
+
+    def unindex(self, entry_id: int) -> None:
+        """Let `oldest_first` skip a pending entry, at most until `drop_index`."""
+        if self._by_age is not None:
+            self._by_age.discard(self._age_key(entry_id, self.deliveries[hashed_id(entry_id)]))
+
+    def drop_index(self) -> None:
+        """Make `oldest_first` consider all pending entries again."""
+        self._by_age = None
+
+    def _age_keys(self, entry_ids: list[int]) -> list[int]:
+        return [self._age_key(each, self.deliveries[hashed_id(each)]) for each in entry_ids]
+
+    def _age_key(self, entry_id: int, delivery: Delivery) -> int:
+        time = 0 if delivery.consumer is self.released else delivery.time_ms + (1 << 64)
+        return time << 192 | delivery.serial << 128 | entry_id
 
     def remove_consumer(self, name: bytes) -> int:
         """Remove a consumer with its pending entries; return how many there were."""
@@ -118,6 +188,8 @@ class Group:
         if consumer is None:
             return 0
         pending = consumer.pending.all()
+        for entry_id in () if self._by_age is None else pending:
+            self.unindex(entry_id)
         for entry_id in pending:
             del self.deliveries[hashed_id(entry_id)]
         if len(pending) < REBUILT_AT:
@@ -131,13 +203,17 @@ class Group:
 
     def memory_bytes(self) -> int:
         """Return the group's estimated memory."""
-        return PENDING_BYTES * len(self.deliveries) + CONSUMER_BYTES * (len(self.consumers) + 1)
+        each = PENDING_BYTES if self._by_age is None else PENDING_BYTES + AGE_KEY_BYTES
+        return each * len(self.deliveries) + CONSUMER_BYTES * (len(self.consumers) + 1)
 
     def free_some(self, items: int) -> int:
         """Drop at most `items` pending entries; 0 when none is left."""
         taken = self.pending.pop_last(items)
         for entry_id in taken:
             del self.deliveries[hashed_id(entry_id)]
+        taken = taken or self.released.pending.pop_last(items)
+        if not taken and self._by_age is not None:
+            taken = self._by_age.pop_last(items)
         if taken:
             return len(taken)
         for name, consumer in self.consumers.items():
@@ -148,10 +224,39 @@ class Group:
             return len(dropped)
         return 0
 
+    def copy(self) -> "Group":
+        """Return an independent copy."""
+        other = load_group(self.dump(), 0)[0]
+        if self.has_extension():
+            other.load_extension(self.dump_extension(), 0)
+        return other
+
+    def has_extension(self) -> bool:
+        """Return whether the group has state that semantics before 5 cannot produce."""
+        consumers = self.consumers.values()
+        return self.serial != 0 or any([each.active_ms != each.seen_ms for each in consumers])
+
+    def dump_extension(self) -> bytes:
+        """Return what `dump` leaves out: active times and serials."""
+        numbers = [self.serial, *[consumer.active_ms for consumer in self.consumers.values()]]
+        numbers += [self.deliveries[hashed_id(each)].serial for each in self.pending.all()]
+        return pack(f"<{len(numbers)}q", *numbers)
+
+    def load_extension(self, dumped: bytes, at: int) -> int:
+        """Complete a group that was just loaded; return where `dump_extension`'s bytes end."""
+        count = 1 + len(self.consumers) + len(self.deliveries)
+        numbers = iter(unpack_from(f"<{count}q", dumped, at))
+        self.serial = next(numbers)
+        for consumer in self.consumers.values():
+            consumer.active_ms = next(numbers)
+        for delivery in self.deliveries.values():  # loaded in the order of their ids
+            delivery.serial = next(numbers)
+        return at + 8 * count
+
     def dump(self) -> bytes:
         """Return the content in the form `load_group` reads."""
         consumers = list(self.consumers.values())
-        numbers = {consumer.name: number for number, consumer in enumerate(consumers)}
+        numbers = {owner: number for number, owner in enumerate([*consumers, self.released])}
         pending = self.pending.all()
         deliveries = [self.deliveries[hashed_id(entry_id)] for entry_id in pending]
         count = len(pending)
@@ -163,7 +268,7 @@ class Group:
             names,
             pack(f"<{len(consumers)}q", *[consumer.seen_ms for consumer in consumers]),
             b"".join([entry_id.to_bytes(16, "big") for entry_id in pending]),
-            pack(f"<{count}I", *[numbers[delivery.consumer.name] for delivery in deliveries]),
+            pack(f"<{count}I", *[numbers[delivery.consumer] for delivery in deliveries]),
             pack(f"<{count}q", *[delivery.time_ms for delivery in deliveries]),
             pack(f"<{count}q", *[delivery.count for delivery in deliveries]),
         ))  # fmt: skip
@@ -178,8 +283,9 @@ def load_group(dumped: bytes, at: int) -> tuple[Group, int]:
     group = Group(names[0], int.from_bytes(last_id, "big"), entries_read)
     seen = unpack_from(f"<{consumers}q", dumped, at)
     at += 8 * consumers
-    members = [Consumer(name, ms) for name, ms in zip(names[1:], seen, strict=True)]
+    members = [Consumer(name, ms, ms) for name, ms in zip(names[1:], seen, strict=True)]
     group.consumers = {consumer.name: consumer for consumer in members}
+    members.append(group.released)
     ids_at, at = at, at + 16 * count
     owners = unpack_from(f"<{count}I", dumped, at)
     times = unpack_from(f"<{count}q", dumped, at + 4 * count)

@@ -8,6 +8,7 @@ entry that is not applied yet (RESPKV.CANCEL), or in a batch without an entry (i
 from functools import partial
 
 from respkv.commands.common.blocking import BlockedReply, unblock_reply
+from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.commands.table import Command, lookup
 from respkv.errors import InvariantViolation
 from respkv.keyspace.blocked import CALLER_SEMANTICS, BlockedCallId
@@ -44,6 +45,8 @@ class BlockedClients:
         self._unblock_command = internal_command(b"RESPKV.UNPARK")
         self._caller_command = internal_command(b"RESPKV.CALLER")
         self._cancel_command = internal_command(b"RESPKV.CANCEL")
+        self._wake_command = internal_command(b"RESPKV.WAKE")
+        self._wake_serial = 0  # of the last batch with that command
 
     @property
     def has_calls(self) -> bool:
@@ -59,13 +62,22 @@ class BlockedClients:
         self._drop_calls_of(replica, node)
 
     def tick(self, replica: ReplicaBase) -> None:
-        """Forget closed calls, log saved cancellations, and check for frozen followers."""
+        """Forget closed calls, log saved cancellations, check for frozen followers and claims."""
         while self._closed_calls:
             self._calls.pop(self._closed_calls.pop(), None)
         if replica.raft.leader_id:
             self.log_saved_unblocks(replica)
         if replica.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
+        if replica.leading_term and replica.keyspace.blocked.claiming:
+            self._wake_claims(replica)
+
+    def _wake_claims(self, replica: ReplicaBase) -> None:
+        """Log RESPKV.WAKE where XREADGROUP CLAIM can now be served, unless that is under way."""
+        if self._wake_serial <= self._proposals.done_serial:
+            for db, key in claimable_keys(replica.keyspace, replica.log_clock.now_ms()):
+                replica.log_internal(self._wake_command, b"%d" % db, key)
+                self._wake_serial = self._proposals.current.serial
 
     def log_saved_unblocks(self, replica: ReplicaBase) -> None:
         """Add the saved cancellations to the current batch, so that they precede later pushes."""

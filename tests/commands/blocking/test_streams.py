@@ -233,7 +233,16 @@ CASES = {
         a: XREADGROUP GROUP g one BLOCK 0 STREAMS s >
         b: CLIENT UNBLOCK #a ERROR
         a?
-        b: XINFO GROUPS s
+        b: XPENDING s g
+        """,
+    "the last entry": """
+        a: XREAD BLOCK 0 STREAMS s +
+        b: XADD s MAXLEN 0 1-1 a 1
+        b: MULTI
+        b: XADD s 2-1 a 2
+        b: XADD s 3-1 a 3
+        b: EXEC
+        a?
         """,
     "one who is gone gets nothing": """
         b: XGROUP CREATE s g $ MKSTREAM
@@ -247,12 +256,17 @@ CASES = {
 }
 
 
+# Since Redis 7.2, a read creates its consumer before it blocks.
+CHANGED = ("a group and readers", "one who is gone gets nothing", "the last entry")
+
+
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", CASES)
 def test_blocked_clients_are_served_as_in_redis(
-    name: str, resp: int, reference: Reference, served: Served
+    name: str, resp: int, reference: Reference, valkey: Reference, served: Served
 ) -> None:
-    assert play(CASES[name], resp, served) == play(CASES[name], resp, reference)
+    expected = play(CASES[name], resp, valkey if name in CHANGED else reference)
+    assert play(CASES[name], resp, served) == expected
 
 
 def test_unblocked_read_gets_at_most_a_thousand_entries(

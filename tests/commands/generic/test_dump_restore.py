@@ -115,6 +115,8 @@ def content(server: Reference | Ours | Served) -> object:
 def without_times(info: object) -> object:
     """Return an XINFO reply without timestamps, as the servers were queried at different times."""
     if isinstance(info, list):
+        if b"$active-time" in info:  # Redis 7.0 has none
+            info = info[:4] + info[6:]
         return [without_times(item) for item in info]
     text = str(info)
     return ":time" if text.startswith("b':") and len(text) >= 13 + 4 else info

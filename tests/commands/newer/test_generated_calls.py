@@ -27,6 +27,8 @@ def is_comparable(argv: Argv) -> bool:
         return b"BYPOLYGON" in argv and b"FROMMEMBER" not in argv
     if b"WEIGHTS" in argv:  # respkv prints a score with 17 digits, as Redis 7.0 does
         return max(map(len, argv)) < 17
+    if (b"BLOCK", b"9223372036854775807") in pairwise(argv):  # Redis 7.0 accepts this timeout
+        return False
     if name.endswith(b"SCAN"):
         return argv[2:3] == [b"0"]
     if name == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:

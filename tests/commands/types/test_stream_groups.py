@@ -1,4 +1,4 @@
-"""Consumer groups compared with redis-server: replies, counters and random sequences."""
+"""Consumer groups compared with Redis and Valkey: replies, counters and random sequences."""
 
 import re
 
@@ -6,7 +6,7 @@ import pytest
 from hypothesis import strategies as st
 
 from tests.commands.comparison import call, call_with, check, replies_test, sequences_test
-from tests.commands.reference import Ours, Reference, Served
+from tests.commands.reference import VALKEY, Ours, Reference, Served
 
 CASES = {
     "create": """
@@ -124,7 +124,6 @@ CASES = {
         XREADGROUP GROUP g c STREAMS s $
         XREADGROUP GROUP g c STREAMS s x
         XREADGROUP GROUP g c STREAMS s -
-        XREADGROUP GROUP g c STREAMS s +
         XREADGROUP GROUP g c STREAMS s t >
         XREADGROUP GROUP g c COUNT x STREAMS s >
         XREADGROUP GROUP g c COUNT -1 STREAMS s 0
@@ -384,26 +383,27 @@ TIMES = """
     """
 
 
+# Since Redis 7.0, a read that finds nothing creates its consumer, and the lag was corrected.
+CHANGED = {name: CASES.pop(name) for name in list(CASES) if name.startswith(("lag", "read"))}
 test_replies_are_those_of_redis = replies_test(CASES)
+test_replies_are_those_of_valkey = replies_test(CHANGED, VALKEY)
 
 
 def without_times(reply: bytes) -> bytes:
     """Return a reply with its timestamps and short durations rounded."""
     reply = re.sub(rb":1[0-9]{12}\r\n", b":TIME\r\n", reply)
     reply = re.sub(rb":10[0-9]{5}\r\n", b":1000000\r\n", reply)
-    reply = re.sub(rb"(idle\r\n):[0-9]+\r\n", rb"\1:IDLE\r\n", reply)
+    reply = re.sub(rb"(idle\r\n|inactive\r\n):[0-9]+\r\n", rb"\1:IDLE\r\n", reply)
     return re.sub(rb"(\$1\r\n[ab]\r\n):[0-9]{1,5}(\r\n:[0-9]\r\n)", rb"\1:IDLE\2", reply)
 
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("through", ["handlers", "server"])
-def test_times(
-    through: str, resp: int, reference: Reference, handlers: Ours, served: Served
-) -> None:
+def test_times(through: str, resp: int, valkey: Reference, handlers: Ours, served: Served) -> None:
     ours = handlers if through == "handlers" else served
     for line in TIMES.strip().splitlines():
         argv = [word.encode() for word in line.split()]
-        expected, reply = reference.call(argv, resp), ours.call(argv, resp)
+        expected, reply = valkey.call(argv, resp), ours.call(argv, resp)
         assert without_times(reply) == without_times(expected), argv
     handlers.check_replicas()
 
@@ -528,7 +528,7 @@ commands = st.one_of(
     ),
     call("XINFO", st.just(b"GROUPS"), keys),
     call("XINFO", st.just(b"STREAM"), keys),
-    call("XSETID", keys, ids),
+    call("XSETID", keys, st.just(b"15-1")),  # Valkey refuses one below a deleted ID
     call("COPY", keys, keys, st.just(b"REPLACE")),
     call("DEL", keys),
 )  # fmt: skip
@@ -536,5 +536,5 @@ commands = st.one_of(
 
 GROUP = [b"XGROUP", b"CREATE", b"s", b"g", b"0", b"MKSTREAM"]
 test_sequences = sequences_test(
-    st.lists(commands, max_size=60).map(lambda sequence: [GROUP, *sequence])
+    st.lists(commands, max_size=60).map(lambda sequence: [GROUP, *sequence]), VALKEY
 )

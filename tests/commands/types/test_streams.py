@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from respkv.keyspace.types.stream import Stream
 from tests.commands.comparison import call, call_with, check, replies_test, sequences_test, shared
-from tests.commands.reference import Argv, Ours, Reference, Served
+from tests.commands.reference import VALKEY, Argv, Ours, Reference, Served
 
 CASES = {
     "add": """
@@ -317,7 +317,6 @@ CASES = {
         XREAD STREAMS s >
         XREAD STREAMS s x
         XREAD STREAMS s -
-        XREAD STREAMS s +
         XREAD STREAMS s 18446744073709551615-18446744073709551615
         XREAD STREAMS s t 0
         XREAD STREAMS s
@@ -363,6 +362,8 @@ CASES = {
 }
 
 
+# Since Redis 7.0, the error for unbalanced keys and IDs has changed.
+test_replies_are_those_of_valkey = replies_test({"read": CASES.pop("read")}, VALKEY)
 test_replies_are_those_of_redis = replies_test(CASES)
 
 

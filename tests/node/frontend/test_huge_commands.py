@@ -42,6 +42,7 @@ HUGE_AND_SMALL = [
         "GEOSEARCHSTORE made places FROMLONLAT 13 52 BYRADIUS 1 km",
         "GEOSEARCHSTORE made places FROMLONLAT 30 30 BYRADIUS 1 km",
     ),
+    ("XTRIM stream MAXLEN 0 DELREF", "XTRIM stream MAXLEN 0 ACKED"),
     ("XREADGROUP GROUP behind c STREAMS stream >", "XREADGROUP GROUP level c STREAMS stream >"),
     (
         "XREADGROUP GROUP level busy STREAMS stream 0",

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation, State, explain
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.workloads.stream_calls import (
+    RELEASED,
     Acknowledgement,
     Claim,
     Delivery,
@@ -59,6 +60,10 @@ def _operations(calls: list[Observed], entry_id: EntryId) -> Iterator[Operation]
         if isinstance(call, Delivery):
             if not call.known or any(entry.id == entry_id for entry in call.entries):
                 name, argument = "deliver", call.consumer
+            if call.claimed is not None and (
+                not call.known or any(entry.id == entry_id for entry in call.claimed)
+            ):
+                yield Operation("claim", call.consumer, call.invoked, call.completed, True)
         elif isinstance(call, Claim):
             name, argument = "claim", call.consumer
             result = call.result(entry_id)
@@ -70,7 +75,7 @@ def _operations(calls: list[Observed], entry_id: EntryId) -> Iterator[Operation]
             if not call.known:
                 continue  # a read with no result constrains nothing
         elif isinstance(call, Acknowledgement) and entry_id in call.ids:
-            name = "acknowledge"
+            name, argument = ("claim", RELEASED) if call.releases else ("acknowledge", None)
             if call.known:
                 result = call.done[call.ids.index(entry_id)]
         if name:

@@ -46,7 +46,7 @@ class _Checker:
 
     def ids_go_back(self) -> Iterator[str]:
         """Yield violations of the rule that a later XADD gets a larger id."""
-        known = [add for add in self.adds if add.known]
+        known = [add for add in self.adds if add.known and not add.is_repeated]
         for add in known:
             if add.ids != sorted(set(add.ids)):
                 yield f"ids go back in {add}"
@@ -118,7 +118,7 @@ class _Checker:
         waiting = [call for call in self.deliveries if call.known and call.blocked_at]
         for call in self.deliveries:
             for other in waiting:
-                if not call.entries or not other.waited_before(call):
+                if not call.entries or other.claimed or not other.waited_before(call):
                     continue
                 if other.entries:
                     is_late = call.entries[0].id < other.entries[0].id

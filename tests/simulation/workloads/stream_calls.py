@@ -6,6 +6,7 @@ from tests.simulation.checkers.observed import Observed
 
 EntryId = tuple[int, int]
 NO_ID = (0, 0)
+RELEASED = b"(released)"  # stands for the owner of an entry after XNACK
 
 
 @dataclass(slots=True)
@@ -18,8 +19,12 @@ class Entry:
 
 @dataclass(slots=True, eq=False)
 class Add(Observed):
-    """XADD with a generated id, once or several times in a transaction."""
+    """XADD with a generated id, once or several times in a transaction.
 
+    With `is_repeated`, another idempotent call has the same tokens, and either may have added them.
+    """
+
+    is_repeated: bool = field(default=False, kw_only=True)
     tokens: list[bytes] = field(kw_only=True)
     ids: list[EntryId] = field(default_factory=list, kw_only=True)
 
@@ -35,8 +40,12 @@ class Read(Observed):
 
 @dataclass(slots=True, eq=False)
 class Delivery(Observed):
-    """XREADGROUP of entries that were never delivered to the group (`>`)."""
+    """XREADGROUP of entries that were never delivered to the group (`>`).
 
+    With CLAIM, `claimed` has the pending entries that it took too.
+    """
+
+    claimed: list[Entry] | None = field(default=None, kw_only=True)
     consumer: bytes = field(kw_only=True)
     entries: list[Entry] = field(default_factory=list, kw_only=True)
 
@@ -78,8 +87,12 @@ class OwnEntries(Observed):
 
 @dataclass(slots=True, eq=False)
 class Acknowledgement(Observed):
-    """XACK of entries, one by one in a transaction; `done` says which were still pending."""
+    """XACK of entries, one by one in a transaction; `done` says which were still pending.
 
+    If it `releases` them, the command is XNACK.
+    """
+
+    releases: bool = field(default=False, kw_only=True)
     ids: list[EntryId] = field(kw_only=True)
     done: list[bool] = field(default_factory=list, kw_only=True)
 

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from respkv.commands.table import lookup
-from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
@@ -14,6 +13,7 @@ from tests.simulation.workloads.blocking_calls import call_of, timeout_ms
 from tests.simulation.workloads.keys import Call
 from tests.simulation.workloads.stream_calls import (
     NO_ID,
+    RELEASED,
     Acknowledgement,
     Add,
     Claim,
@@ -31,7 +31,15 @@ if TYPE_CHECKING:
 STREAMS_IN_USE = 2
 ENTRIES_MAX = 80  # then another stream is used
 GROUP = b"g"
+SLOW_GROUP = b"slow"  # never reads, so XACKDEL ACKED must delete nothing
 NEVER_IDLE_MS = 3_600_000  # no clock is ever that wrong
+# A command, its words before the id, and its reply for a pending entry.
+ACKNOWLEDGEMENTS: list[tuple[bytes, list[bytes], object]] = [
+    (b"XACK", [], 1),
+    (b"XACK", [], 1),
+    (b"XACKDEL", [b"ACKED", b"IDS", b"1"], [2]),
+    (b"XNACK", [b"FAIL", b"IDS", b"1"], 1),
+]
 
 
 class LiveStream:
@@ -43,9 +51,11 @@ class LiveStream:
         self.calls: list[Observed] = []
         self.has_group = False
         self.added = 0
+        self.idempotent: list[Add] = []
         self.last_seen = NO_ID
         self.given: dict[bytes, list[EntryId]] = {}  # consumer → entries it will acknowledge
         self.abandoned: list[EntryId] = []  # delivered entries that their consumer ignores
+        self.released: set[EntryId] = set()  # named by XNACK, so perhaps claimable at once
 
     def may_be_pending(self) -> list[EntryId]:
         """Return the ids that were delivered and may not have been acknowledged."""
@@ -110,25 +120,33 @@ class Streams:
         def created(_: object) -> None:
             stream.has_group = True
 
-        def refused(error: CommandError) -> None:
-            stream.has_group = stream.has_group or error.text.startswith(b"BUSYGROUP")
-
-        argv = [b"XGROUP", b"CREATE", stream.key, GROUP, b"0", b"MKSTREAM"]
-        call = self._call(stream, Observed(), [argv], created)
-        call.refused = refused
-        return call
+        commands = [
+            [b"XGROUP", b"CREATE", stream.key, GROUP, b"0", b"MKSTREAM"],
+            [b"XGROUP", b"CREATE", stream.key, SLOW_GROUP, b"0"],
+            [b"XCFGSET", stream.key, b"IDMP-DURATION", b"86400"],
+        ]
+        return self._call(stream, Observed(), commands, created)
 
     def _add(self, stream: LiveStream) -> Call:
-        tokens = []
-        for _ in range(2 if self._world.happens(250) else 1):
-            stream.added += 1
-            tokens.append(b"t%d" % stream.added)
-        add = Add(tokens=tokens)
+        """Add new entries, or repeat an idempotent call whatever its outcome was."""
+        world = self._world
+        add = Add(tokens=[])
+        options = [b"IDMPAUTO", b"producer"] if world.happens(300) else []
+        if options and stream.idempotent and world.happens(400):
+            first = stream.idempotent[world.rng.below(len(stream.idempotent))]
+            add.tokens = first.tokens
+            add.is_repeated = first.is_repeated = True
+        else:
+            for _ in range(2 if world.happens(250) else 1):
+                stream.added += 1
+                add.tokens.append(b"t%d" % stream.added)
+        if options:
+            stream.idempotent.append(add)
 
         def on_reply(replies: list[object]) -> None:
             add.ids = [_id_of(reply) for reply in replies]
 
-        commands = [[b"XADD", stream.key, b"*", b"token", token] for token in tokens]
+        commands = [[b"XADD", stream.key, *options, b"*", b"token", each] for each in add.tokens]
         return self._call(stream, add, commands, on_reply)
 
     def _range(self, stream: LiveStream) -> Call:
@@ -166,28 +184,36 @@ class Streams:
             argv += [b"COUNT", b"%d" % world.between(1, 2)]
         if waits_ms:
             argv += [b"BLOCK", b"%d" % waits_ms]
-        argv += [b"STREAMS", stream.key, b">"]
         delivery = Delivery(consumer=consumer)
+        if world.happens(200):
+            argv += [b"CLAIM", b"%d" % world.between(10, 600)]
+            delivery.claimed = []
+        argv += [b"STREAMS", stream.key, b">"]
 
         def on_reply(replies: list[object]) -> None:
             delivery.entries = _entries_of_one(replies[0])
             given = stream.given.setdefault(consumer, [])
-            given += [entry.id for entry in delivery.entries]
+            given += [entry.id for entry in delivery.entries if entry.id not in given]
+            if delivery.claimed is not None and isinstance(replies[0], list):
+                old = sum([deliveries > 0 for *_, deliveries in replies[0][0][1]])
+                delivery.claimed, delivery.entries = delivery.entries[:old], delivery.entries[old:]
 
         return self._call(stream, delivery, [argv], on_reply, waits_ms)
 
     def _acknowledge(self, stream: LiveStream, consumer: bytes) -> Call:
-        """XACK some of a consumer's entries; the others stay pending until they are claimed."""
+        """Acknowledge or release some of a consumer's entries; the others stay pending."""
         ids: list[EntryId] = []
         for entry_id in stream.given.pop(consumer):
             (ids if self._world.happens(700) else stream.abandoned).append(entry_id)
         ids = ids or [NO_ID]
-        call = Acknowledgement(ids=ids)
+        name, options, success = ACKNOWLEDGEMENTS[self._world.rng.below(len(ACKNOWLEDGEMENTS))]
+        call = Acknowledgement(ids=ids, releases=name == b"XNACK")
+        stream.released.update(ids if call.releases else ())
 
         def on_reply(replies: list[object]) -> None:
-            call.done = [reply == 1 for reply in replies]
+            call.done = [reply == success for reply in replies]
 
-        commands = [[b"XACK", stream.key, GROUP, _encode_id(entry_id)] for entry_id in ids]
+        commands = [[name, stream.key, GROUP, *options, _encode_id(entry_id)] for entry_id in ids]
         return self._call(stream, call, commands, on_reply)
 
     def _claim(self, stream: LiveStream, consumer: bytes) -> Call:
@@ -215,9 +241,9 @@ class Streams:
                     raise Violation(f"{argv} says that {deleted} are deleted")
                 claim.cursor = None if cursor == b"0-0" else _id_of(cursor)
             claim.entries = _entries_of(reply)
-            if claim.entries and min_idle_ms == NEVER_IDLE_MS:
-                raise Violation(f"{claim} claimed entries that were not idle long enough")
             claimed = [entry.id for entry in claim.entries]
+            if min_idle_ms == NEVER_IDLE_MS and not stream.released.issuperset(claimed):
+                raise Violation(f"{claim} claimed entries that were not idle long enough")
             stream.abandoned = [one for one in stream.abandoned if one not in claimed]
             given = stream.given.setdefault(consumer, [])
             given += [entry_id for entry_id in claimed if entry_id not in given]
@@ -264,8 +290,9 @@ class Streams:
                 count("stream entries added", len(call.ids))
             elif isinstance(call, Delivery):
                 count("stream entries delivered", len(call.entries))
+                count("stream entries claimed", len(call.claimed or ()))
                 count("blocked consumers served", bool(call.blocked_at and call.entries))
-            elif isinstance(call, Acknowledgement):
+            elif isinstance(call, Acknowledgement) and not call.releases:
                 count("stream entries acknowledged", sum(call.done))
             elif isinstance(call, Claim):
                 count("stream entries claimed", len(call.entries))
@@ -287,7 +314,7 @@ def _final_state(keyspace: Keyspace, key: bytes) -> Stream:
     return Stream(
         _entries_of(run(b"XRANGE", key, b"-", b"+")),
         _id_of(fields[b"last-delivered-id"]),
-        {_id_of(row[0]): row[1] for row in pending},
+        {_id_of(row[0]): row[1] or RELEASED for row in pending},
     )
 
 
@@ -305,7 +332,7 @@ def _id_of(reply: object) -> EntryId:
 def _entries_of(reply: object) -> list[Entry]:
     if not isinstance(reply, list):
         raise Violation(f"{reply!r} instead of entries")
-    return [Entry(_id_of(entry_id), fields[1]) for entry_id, fields in reply]
+    return [Entry(_id_of(entry_id), fields[1]) for entry_id, fields, *_ in reply]
 
 
 def _entries_of_one(reply: object) -> list[Entry]:

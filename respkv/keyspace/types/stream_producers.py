@@ -1,0 +1,142 @@
+"""A stream's idempotency records: which entry each recent message of a producer became (XADD IDMP).
+
+Expired records are invisible at once, and are removed as new ones are added. Nothing else removes
+them, so all replicas hold the same records without a sweep.
+"""
+
+from collections import OrderedDict
+from struct import Struct
+from typing import Final, NamedTuple
+
+DURATION_DEFAULT_S: Final = 100
+DURATION_MAX_S: Final = 86_400
+MAXSIZE_DEFAULT: Final = 100
+MAXSIZE_MAX: Final = 10_000
+RECORD_BYTES: Final = 280  # a tuple, two numbers, a string and a slot in an ordered dict
+PRODUCER_BYTES: Final = 400
+REMOVED_PER_ADD: Final = 4  # more than one, so that a backlog of expired records shrinks
+
+_COUNTER_MAX: Final = (1 << 63) - 1
+_HEADER: Final = Struct("<IIqq")
+_RECORD: Final = Struct("<16sqII")
+
+
+class Record(NamedTuple):
+    """A producer's message, the entry that it became, and when its retention began (log time)."""
+
+    producer: bytes
+    message: bytes
+    entry_id: int
+    since_ms: int
+
+
+class Producers:
+    """The last `maxsize` records of each producer, each retained for `duration_s` seconds."""
+
+    def __init__(
+        self, duration_s: int = DURATION_DEFAULT_S, maxsize: int = MAXSIZE_DEFAULT
+    ) -> None:
+        self.duration_s = duration_s
+        self.maxsize = maxsize
+        self.added = 0
+        self.duplicates = 0
+        self.count = 0  # of records, including expired ones
+        self.memory_bytes = 0
+        # Producers by their latest record, and each one's records; oldest first.
+        self._records: OrderedDict[bytes, OrderedDict[bytes, Record]] = OrderedDict()
+
+    def emptied(self) -> "Producers":
+        """Return a copy of the settings and counters, without records."""
+        other = Producers(self.duration_s, self.maxsize)
+        other.added, other.duplicates = self.added, self.duplicates
+        return other
+
+    def records(self) -> list[Record]:
+        """Return all records, grouped by producer; `store` in this order restores the state."""
+        return [record for own in self._records.values() for record in own.values()]
+
+    def is_live(self, record: Record, now_ms: int) -> bool:
+        """Return whether a record has not expired."""
+        return now_ms - record.since_ms < 1000 * self.duration_s
+
+    def find(self, producer: bytes, message: bytes, now_ms: int) -> Record | None:
+        """Return the record of a message, unless it is absent or has expired."""
+        own = self._records.get(producer)
+        record = None if own is None else own.get(message)
+        return record if record is not None and self.is_live(record, now_ms) else None
+
+    def count_duplicate(self) -> None:
+        """Count a message that was not added again."""
+        self.duplicates = min(self.duplicates + 1, _COUNTER_MAX)
+
+    def add(self, record: Record) -> None:
+        """Store and count a record that begins now, and remove a few expired ones."""
+        self.store(record)
+        self.added = min(self.added + 1, _COUNTER_MAX)
+        for _ in range(REMOVED_PER_ADD):
+            oldest = self._oldest()
+            if self.is_live(oldest, record.since_ms):
+                break
+            self._remove(oldest)
+
+    def store(self, record: Record) -> None:
+        """Store a record as its producer's newest, replacing any other of the same message."""
+        own = self._records.get(record.producer)
+        if own is None:
+            own = self._records[record.producer] = OrderedDict()
+            self.memory_bytes += PRODUCER_BYTES
+        self._records.move_to_end(record.producer)
+        if own.pop(record.message, None) is None:
+            self.count += 1
+            self.memory_bytes += _bytes_of(record)
+        own[record.message] = record
+        if len(own) > self.maxsize:
+            self._remove(next(iter(own.values())))
+
+    def _oldest(self) -> Record:
+        """Return the first record of the producer that has been silent for longest."""
+        return next(iter(next(iter(self._records.values())).values()))
+
+    def _remove(self, record: Record) -> None:
+        own = self._records[record.producer]
+        del own[record.message]
+        self.count -= 1
+        self.memory_bytes -= _bytes_of(record)
+        if not own:
+            del self._records[record.producer]
+            self.memory_bytes -= PRODUCER_BYTES
+
+    def free_some(self, items: int) -> int:
+        """Drop at most `items` records, and return how many."""
+        freed = min(items, self.count)
+        for _ in range(freed):
+            self._remove(self._oldest())
+        return freed
+
+    def dump(self) -> bytes:
+        """Return the content in the form that `load_producers` reads."""
+        parts = [_HEADER.pack(self.duration_s, self.maxsize, self.added, self.duplicates)]
+        for producer, message, entry_id, since_ms in self.records():
+            head = _RECORD.pack(entry_id.to_bytes(16, "big"), since_ms, len(producer), len(message))
+            parts += (head, producer, message)
+        return b"".join(parts)
+
+
+def load_producers(dumped: bytes, at: int) -> Producers:
+    """Return what `Producers.dump` wrote from offset `at` to the end."""
+    duration_s, maxsize, added, duplicates = _HEADER.unpack_from(dumped, at)
+    producers = Producers(duration_s, maxsize)
+    producers.added, producers.duplicates = added, duplicates
+    at += _HEADER.size
+    while at < len(dumped):
+        raw_id, since_ms, producer_bytes, message_bytes = _RECORD.unpack_from(dumped, at)
+        start = at + _RECORD.size
+        middle = start + producer_bytes
+        at = middle + message_bytes
+        entry_id = int.from_bytes(raw_id, "big")
+        producers.store(Record(dumped[start:middle], dumped[middle:at], entry_id, since_ms))
+    return producers
+
+
+def _bytes_of(record: Record) -> int:
+    return RECORD_BYTES + len(record.producer) + len(record.message)
