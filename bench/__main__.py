@@ -27,6 +27,7 @@ from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
+from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
@@ -54,6 +55,7 @@ SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
     "small-values": small_values,
+    "field-expiry": field_expiry,
     "cliffs": cliffs,
     "many-keys": many_keys,
     "huge-commands": huge_commands,

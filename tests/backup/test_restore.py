@@ -157,6 +157,17 @@ def test_keys_that_have_expired_since_come_back_only_with_shifted_deadlines(sour
     assert target.run("PEXPIRETIME lasting") == [lasting_ms + result["shift_ms"]]
 
 
+def test_hash_fields_keep_their_deadlines(source, target, url):
+    many = " ".join([f"f{number} v" for number in range(5_000)])
+    source.run("HSET small f0 v f1 v", f"HSET large {many}")
+    source.run(*[f"HPEXPIREAT {key} {FAR_DEADLINE_MS} FIELDS 1 f1" for key in ("small", "large")])
+    create(url, source)
+    restore_into(target, url)
+    for key, size in (("small", 2), ("large", 5_000)):
+        replies = target.run(f"HLEN {key}", f"HPEXPIRETIME {key} FIELDS 2 f0 f1")
+        assert replies == [size, [-1, FAR_DEADLINE_MS]]
+
+
 def test_users_are_restored_without_locking_the_restore_out(target, url, tmp_path):
     with ServerProcess(tmp_path / "data") as server:
         source = Deployment(server)

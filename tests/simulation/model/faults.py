@@ -431,9 +431,9 @@ def _amnesia(faults: Faults) -> None:
 
 
 def _expiry(faults: Faults) -> None:
-    """Short TTLs with correct clocks: keys must expire exactly on time."""
+    """Short TTLs with correct clocks: keys and hash fields must expire exactly on time."""
     workload = faults.cluster.workload
-    workload.families = b"rctttw"
+    workload.families = b"rctthhw"
     workload.lifetime_ms_max = 400
     workload.exact_expiry = True
     faults.shortages = 0  # eviction would remove keys early

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 OPERATIONS_PER_KEY_MAX = 280
 UNKNOWN_WEIGHT = 8  # an unknown outcome costs the checker as much as this many known ones
 NEVER = UNKNOWN + 1
+FIELD = b"field"
 READ_ONLY = ("get", "exists")
 
 
@@ -50,7 +51,10 @@ class Call:
 
 
 class Workload:
-    """Key families: r registers, c counters, t keys with a TTL, w keys swapped under WATCH."""
+    """Key families: r registers, c counters, t keys with a TTL, w keys swapped under WATCH.
+
+    In the family h, the history is that of a hash field with a TTL.
+    """
 
     def __init__(self, world: World) -> None:
         self.histories: dict[bytes, list[Operation]] = {}
@@ -149,7 +153,7 @@ class Workload:
         return call
 
     def _random_call(self, client: "SimulatedClient") -> Call:
-        key = self._pick_key(client, b"rct")
+        key = self._pick_key(client, b"rcth")
         roll = self._world.rng.below(100)
         if roll < 3:
             return self._echo()
@@ -157,6 +161,8 @@ class Workload:
             return self._dbsize()
         if self._world.happens(150):
             return self._append_and_read(client)
+        if key[:1] == b"h":
+            return self._field_call(key, roll)
         if roll < 12:
             return self._call("exists", key, None, b"EXISTS", key)
         if roll < 19:
@@ -168,6 +174,20 @@ class Workload:
         if key[:1] == b"t" and roll < 80:
             return self._set_expiring(key)
         return self._set(key)
+
+    def _field_call(self, key: bytes, roll: int) -> Call:
+        if roll < 12:
+            return self._call("exists", key, None, b"HEXISTS", key, FIELD)
+        if roll < 19:
+            return self._call("delete", key, None, b"HDEL", key, FIELD)
+        if roll < 55:
+            return self._call("get", key, None, b"HGET", key, FIELD)
+        if roll < 80:
+            return self._set_expiring(key)
+        value = self._unique_value()
+        lasting = [b"lasting", b""] if int(key[1:]) % 2 else []  # other keys end with their field
+        argv = [b"HSET", key, FIELD, value, *lasting]
+        return self._call("set", key, value, *self._maybe_by_script(argv))
 
     def write_then_read(self, client: "SimulatedClient", after_ms: int) -> list[Call]:
         """Write a key and read it later, when its leader may have been deposed without noticing."""
@@ -187,9 +207,10 @@ class Workload:
     def _set_expiring(self, key: bytes) -> Call:
         value = self._unique_value()
         lifetime_ms = self._world.between(30, self.lifetime_ms_max)
-        call = self._call(
-            "set expiring", key, (value, 0, NEVER), b"SET", key, value, b"PX", b"%d" % lifetime_ms
-        )
+        argv = [b"SET", key, value, b"PX", b"%d" % lifetime_ms]
+        if key[:1] == b"h":
+            argv = [b"HSETEX", key, *argv[3:], b"FIELDS", b"1", FIELD, value]
+        call = self._call("set expiring", key, (value, 0, NEVER), *argv)
 
         def done(_: "SimulatedClient", operation: Operation) -> None:
             if self.exact_expiry:

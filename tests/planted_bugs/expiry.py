@@ -1,0 +1,38 @@
+"""Bugs in the expiry of hash fields."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+_EVENTS = "tests/node/pubsub/test_expiry_events.py::"
+
+BUGS = [
+    PlantedBug(
+        "field deadline survives HSET",
+        "commands/hashes/basic.py",
+        [("if not keeps_ttl:", "if False:")],
+        profile="expiry",
+    ),
+    PlantedBug(
+        "field deadline is ignored by reads",
+        "keyspace/keyspace.py",
+        [
+            (
+                "max(self.now_ms, 0 if self.applying else self.leader_ms)",
+                "self.now_ms * self.applying",
+            )
+        ],
+        elsewhere=("keyspace/types/hash.py", "by_position[position] < now_ms", "count < 0"),
+        profile="expiry",
+    ),
+    PlantedBug(
+        "field deadline is lost in a snapshot",
+        "keyspace/types/hash.py",
+        [("[EXPIRING_CODE] = load_expiring", "[EXPIRING_CODE] = load")],
+        profile="expiry",
+    ),
+    PlantedBug(
+        "field deadline is not watched",
+        "keyspace/database.py",
+        [("min(next_ms, value.deadlines.next_ms(now_ms))", "next_ms")],
+        test=_EVENTS + "test_watch_notices_a_field_deadline_that_passes_after_it",
+    ),
+]
