@@ -16,6 +16,7 @@ _FIXTURES = {
     "list": ["RPUSH list {members}"],
     "numbers": ["RPUSH numbers {integers}"],
     "hash": ["HSET hash {fields}"],
+    "expiring": ["HSETEX expiring EX 90000 FIELDS {n} {fields}"],
     "set": ["SADD set {members}"],
     "set2": ["SADD set2 {others}"],
     "intset": ["SADD intset {integers}"],
@@ -111,6 +112,11 @@ _LISTS = [
     *_on_copy("list", "RPOP new {half}", "LMPOP 1 new LEFT COUNT {half}", "LTRIM new {half} -2"),
     *_on_copy("list", "BLMPOP 1 1 new RIGHT COUNT {half}", "LINSERT new BEFORE m:1 x"),
 ]
+_FIELD_COMMANDS = (
+    *("HEXPIRE new 9000", "HPEXPIRE new 9000000", "HEXPIREAT new 9000000000"),
+    *("HPEXPIREAT new 9000000000000", "HTTL new", "HPTTL new", "HEXPIRETIME new"),
+    *("HPEXPIRETIME new", "HPERSIST new", "HGETEX new EX 9000", "HGETDEL new"),
+)
 _HASHES = [
     *_plain("HGET hash m:1", "HEXISTS hash m:1", "HSTRLEN hash m:1", "HLEN hash", "HGETALL hash"),
     *_plain("HKEYS hash", "HVALS hash", "HMGET hash {members}", "HSETNX hash m:1 x"),
@@ -118,6 +124,8 @@ _HASHES = [
     *_after("HSET hash m:0 1", "HINCRBY hash m:0 1", "HINCRBYFLOAT hash m:0 0.1"),
     *_creating("HSET new {fields}", "HMSET new {fields}"),
     *_on_copy("hash", "HSET new {fields}", "HDEL new {others}"),
+    *_creating("HSETEX new EX 90000 FIELDS {n} {fields}"),
+    *_on_copy("expiring", *[line + " FIELDS {n} {members}" for line in _FIELD_COMMANDS]),
 ]
 _SETS = [
     *_plain("SCARD set", "SISMEMBER set m:1", "SMISMEMBER set {others}", "SMEMBERS set"),

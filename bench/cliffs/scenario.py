@@ -18,7 +18,8 @@ from bench.cliffs.libraries import LIBRARIES
 from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, FASTEST, Figure, Goal
+from bench.report import COMPILED, FASTEST, REDIS, Figure, Goal
+from respkv.commands.table import lookup
 from respkv.wire.run import encode_command
 
 CASES = [*COMMANDS, *LIBRARIES]
@@ -53,9 +54,17 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
                 # The builds take turns in each case, so that a drift of the machine's speed cancels.
                 for case, figure in planned:
                     for build in bench.builds_of_round(number):
+                        if build.name == REDIS and _is_newer(case):
+                            continue
                         figure.add(build.name, sessions[build].cpu_us(case))
                         figure.commands[build.name] = build.command_line(POLICY, *_options(build))
     return [figure for planned in plans.values() for _, figure in planned]
+
+
+def _is_newer(case: Case) -> bool:
+    """Return whether Redis 7.0 lacks the case's command."""
+    command = lookup(case.line.split()[0].encode())
+    return command is not None and command.since > 0
 
 
 def _options(build: Build) -> tuple[str, str]:

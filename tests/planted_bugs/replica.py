@@ -57,7 +57,12 @@ BUGS = [
     PlantedBug(
         "active expiry logs DEL instead of SWEEP",
         "commands/internal.py",
-        [("keyspace.contains_in(db, key)", "keyspace.delete(key)")],
+        [
+            (
+                "keyspace.contains_in(db, key)",
+                "was = keyspace.db_index; keyspace.select(db); keyspace.delete(key); keyspace.select(was)",
+            )
+        ],
         profile="expiry",
     ),
     PlantedBug(
