@@ -43,7 +43,7 @@ MOVABLE_KEYS: Final = 1 << 18
 ALLOW_BUSY: Final = 1 << 19
 # Our own flags, mostly about how a command is executed.
 CONNECTION: Final = 1 << 24  # the node runs handler(session, argv), which is never logged
-INTERNAL: Final = 1 << 25  # appears only in log entries; clients cannot call it
+INTERNAL: Final = 1 << 25  # unlisted; only for log entries, unless it is CONNECTION or ADMIN
 MAY_STORE: Final = 1 << 26  # a write only if it stores its result (SORT): see `is_logged`
 SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not reported as one
 HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.py
@@ -175,7 +175,7 @@ def resolve(argv: Argv) -> Command:
         CommandError: the command or subcommand is unknown, or the argument count is wrong.
     """
     command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
-    if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
+    if command is None or command.flags & (INTERNAL | CONNECTION | ADMIN) == INTERNAL:
         raise unknown_command(argv)
     if command.subcommands and len(argv) > 1:
         command = resolve_subcommand(command, argv)

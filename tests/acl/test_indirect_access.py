@@ -10,7 +10,7 @@ import pytest
 
 import respkv.node.commands  # noqa: F401 - declares all commands
 from respkv.cli.probe import probe
-from respkv.commands.table import CONNECTION, INTERNAL, TABLE
+from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, TABLE
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import replies_of
 from tests.harness.ports import listening_port
@@ -69,7 +69,7 @@ def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
     internal = {
         name.decode(): abs(command.arity)
         for name, command in TABLE.items()
-        if command.flags & (INTERNAL | CONNECTION) == INTERNAL
+        if command.flags & (INTERNAL | CONNECTION | ADMIN) == INTERNAL
     }
     assert "RESPKV.EVAL" in internal
     for login in ("", "bob pw"):

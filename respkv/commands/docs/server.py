@@ -357,7 +357,7 @@ TEXTS: Final = {
         syntax="replicationid offset:integer",
     ),
     "REPLCONF": Text(
-        _REPLICATION,
+        "Choose the content of the RDB file that SYNC sends",
         since="3.0.0",
         system=True,
     ),
@@ -439,7 +439,7 @@ TEXTS: Final = {
         syntax="index1:integer index2:integer",
     ),
     "SYNC": Text(
-        _REPLICATION,
+        "Send the data as an RDB file, for redis-cli --rdb; no replication stream follows",
         since="1.0.0",
         complexity="",
     ),

@@ -62,6 +62,7 @@ class Session(Client):
         self.local = ""
         self.closing = False
         self.no_evict = False
+        self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None

@@ -1,4 +1,4 @@
-"""RESPKV.BACKUP: the protocol between a node and `respkv backup`; see `respkv/backup/DESIGN.md`."""
+"""Commands that copy all data: RESPKV.BACKUP (`respkv/backup/DESIGN.md`), and SYNC for an RDB file."""
 
 import json
 from collections.abc import Callable
@@ -6,7 +6,19 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, NO_MULTI, NOSCRIPT, Argv, command
+from respkv.commands.table import (
+    ADMIN,
+    ALLOW_BUSY,
+    CONNECTION,
+    INTERNAL,
+    LOADING,
+    NO_ASYNC_LOADING,
+    NO_MULTI,
+    NOSCRIPT,
+    STALE,
+    Argv,
+    command,
+)
 from respkv.errors import BadSyntax, CommandError
 from respkv.log.damage import LogDamaged
 from respkv.node.clients.internal_client import InternalClient
@@ -14,6 +26,7 @@ from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.commands.cluster_replies import nodes_text
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
+from respkv.node.rdb_transfer import send_rdb
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 
@@ -23,14 +36,64 @@ _FLAGS: Final = CONNECTION | INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 _NEEDS_ALL_KEYS: Final = (
     b"NOPERM a backup holds all data, so its user must be able to read all keys"
 )
+_NO_REPLICAS: Final = (
+    b"ERR a Redis replica cannot follow this server: write an RDB file with respkv export, or add "
+    b"a respkv node with cluster-join"
+)
+_SYNC_FLAGS: Final = CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI
+
+
+@command(
+    arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY, group="server"
+)
+def replconf(session: Connection, argv: Argv) -> Reply:
+    """Accept the options of `redis-cli --rdb` and `--functions-rdb`."""
+    if len(argv) % 2 == 0:
+        raise BadSyntax
+    words = [word.lower() for word in argv]
+    for option in zip(words[1::2], words[2::2], strict=True):
+        if option == (b"rdb-only", b"1"):
+            session.rdb_content = session.rdb_content or "keys"
+        elif option == (b"rdb-filter-only", b"functions"):
+            session.rdb_content = "functions"
+        elif option[0] not in (b"capa", b"version"):
+            raise CommandError(_NO_REPLICAS)
+    return OK
+
+
+@command(arity=1, flags=_SYNC_FLAGS, group="server")
+def sync(session: Connection, argv: Argv) -> Any:
+    """Send an RDB file to a client that has asked for no replication stream."""
+    node = session.node
+    if not session.rdb_content:
+        raise CommandError(_NO_REPLICAS)
+    if node.in_cluster_mode:
+        raise CommandError(b"ERR in cluster mode, write an RDB file with respkv export")
+    _check_reads_all_keys(session)
+    if node.backups.is_sending_rdb:
+        raise CommandError(b"TRYAGAIN another client is receiving an RDB file")
+    node.backups.is_sending_rdb = True
+    session.wait()
+    node.process.spawn(send_rdb(session))
+    return LATER
+
+
+@command(arity=-3, flags=_SYNC_FLAGS, group="server")
+def psync(session: Connection, argv: Argv) -> Reply:
+    """Refuse PSYNC: the log is not a replication stream; see `respkv/migration/DESIGN.md`."""
+    raise CommandError(_NO_REPLICAS)
+
+
+def _check_reads_all_keys(session: Connection) -> None:
+    user = session.permissions
+    if user and not any([each.reads_all_keys() for each in (user.root, *user.selectors)]):
+        raise CommandError(_NEEDS_ALL_KEYS)
 
 
 @command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS, group="server")
 def backup(session: Connection, argv: Argv) -> Any:
     """Run a subcommand: STATUS, SNAPSHOT, ENTRIES, HOLD, STORED or RELEASE."""
-    user = session.permissions
-    if user and not any([each.reads_all_keys() for each in (user.root, *user.selectors)]):
-        raise CommandError(_NEEDS_ALL_KEYS)
+    _check_reads_all_keys(session)
     handler = _SUBCOMMANDS.get(argv[1].upper())
     if handler is None:
         raise BadSyntax

@@ -6,12 +6,9 @@ from respkv import REDIS_VERSION, __version__
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
-    ALLOW_BUSY,
     CONNECTION,
     FAST,
-    LOADING,
     NO_ASYNC_LOADING,
-    NO_MULTI,
     NOSCRIPT,
     READONLY,
     STALE,
@@ -32,10 +29,6 @@ _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 _LEADERS: Final = (
     b"ERR the nodes elect their leader automatically: to fail over, stop the leader, and another "
     b"node takes over at once"
-)
-_REPLICAS: Final = (
-    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, store it "
-    b"with respkv backup create, or add a respkv node with cluster-join"
 )
 _MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or functions instead"
 
@@ -77,17 +70,6 @@ def failover(session: Connection, argv: Argv) -> Reply:
     raise CommandError(
         b"ERR FAILOVER requires connected replicas." if node.cluster is None else _LEADERS
     )
-
-
-def _refuse_replication(session: Connection, argv: Argv) -> Reply:
-    raise CommandError(_REPLICAS)
-
-
-command(name="SYNC", arity=1, flags=_CHANGES | NO_MULTI, group="server")(_refuse_replication)
-command(name="PSYNC", arity=-3, flags=_CHANGES | NO_MULTI, group="server")(_refuse_replication)
-command(name="REPLCONF", arity=-1, flags=_ADMIN | LOADING | STALE | ALLOW_BUSY, group="server")(
-    _refuse_replication
-)
 
 
 @command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")

@@ -1,0 +1,104 @@
+"""Writes keyspaces as one RDB file, in the oldest version that holds their data."""
+
+from collections.abc import Iterator
+from typing import IO, Final
+
+from respkv.clock import shifted_ms
+from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb import file_format as opcodes
+from respkv.keyspace.rdb.containers import neutral_of, shift_times
+from respkv.keyspace.rdb.file_format import CHECKSUM_BYTES, HEADER_BYTES, header_of
+from respkv.keyspace.rdb.hashes import ExpiringHash
+from respkv.keyspace.rdb.payload import crc64
+from respkv.keyspace.rdb.primitives import pack_length, pack_string, pack_strings
+from respkv.keyspace.rdb.values import Neutral, dump_value, needed_version
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
+from respkv.keyspace.types.hash import has_only_expired_fields
+
+REDIS: Final = "redis"
+VALKEY: Final = "valkey"
+STEP_KEYS: Final = 10_000
+_READ_BYTES: Final = 1 << 20
+
+
+class NeedsDialect(Exception):
+    """A hash has field deadlines, which Redis and Valkey store in different ways."""
+
+    def __init__(self, key: bytes) -> None:
+        self.key = key
+
+
+class RdbWriter:
+    """Writes to an empty file that it can also read. `dialect` is REDIS, VALKEY, or None for both."""
+
+    def __init__(self, file: IO[bytes], dialect: str | None) -> None:
+        self.version = REDIS_7_0
+        self.keys = 0
+        self.reduced_streams = 0  # that have lost state which only Redis' newer formats hold
+        self.libraries = Libraries()
+        self._file = file
+        self._dialect = dialect
+        file.write(bytes(HEADER_BYTES))
+
+    def add_libraries(self, keyspace: Keyspace) -> None:
+        """Note a partition's functions. Partitions adopt a change in turn, so the newest counts."""
+        if keyspace.libraries.version > self.libraries.version:
+            self.libraries = keyspace.libraries
+
+    def adding_keys(self, keyspace: Keyspace, now_ms: int, offset_ms: int) -> Iterator[int]:
+        """Write the keys that are alive at a log time; yield STEP_KEYS after each that many.
+
+        Raises:
+            NeedsDialect: there is no dialect.
+        """
+        write = self._file.write
+        for db, database in enumerate(keyspace.databases):
+            if database.keys:
+                write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
+            for key, value in database.values.items():
+                deadline_ms = database.deadlines.get(key)
+                if has_only_expired_fields(value, now_ms):
+                    continue
+                if deadline_ms is not None:
+                    if deadline_ms < now_ms:
+                        continue
+                    unix_ms = max(0, shifted_ms(deadline_ms, offset_ms))
+                    write(b"%c%b" % (opcodes.DEADLINE_MS, unix_ms.to_bytes(8, "little")))
+                if type(value) is bytes:
+                    write(b"\0" + pack_strings([key, value]))
+                else:
+                    neutral = shift_times(neutral_of(value, now_ms), offset_ms)
+                    dumped = dump_value(neutral, self._version_for(key, neutral))
+                    write(dumped[:1] + pack_string(key))
+                    write(memoryview(dumped)[1:])
+                self.keys += 1
+                if self.keys % STEP_KEYS == 0:
+                    yield STEP_KEYS
+
+    def _version_for(self, key: bytes, value: Neutral) -> int:
+        version = needed_version(value)
+        if isinstance(value[1], ExpiringHash):
+            if self._dialect is None:
+                raise NeedsDialect(key)
+            version = REDIS_7_4 if self._dialect == REDIS else VALKEY_9
+        elif version != REDIS_7_0 and self._dialect != REDIS:
+            self.reduced_streams += 1
+            version = REDIS_7_0
+        self.version = max(self.version, version)
+        return version
+
+    def finish(self) -> None:
+        """Write the functions and the end. Only now is the header known, and so the checksum."""
+        file = self._file
+        for library in self.libraries.by_name.values():
+            file.write(b"%c%b" % (opcodes.FUNCTION, pack_string(library.code)))
+        file.write(b"%c" % opcodes.END)
+        file.seek(0)
+        file.write(header_of(self.version))
+        file.seek(0)
+        checksum = 0
+        while data := file.read(_READ_BYTES):
+            checksum = crc64(data, checksum)
+        file.write(checksum.to_bytes(CHECKSUM_BYTES, "little"))
+        file.flush()

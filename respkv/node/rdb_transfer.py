@@ -1,0 +1,77 @@
+"""Answers the SYNC of `redis-cli --rdb`: takes a snapshot, converts it, and sends the file."""
+
+import asyncio
+import logging
+import os
+import subprocess
+import tempfile
+from collections.abc import Callable
+from typing import IO, Final
+
+from respkv.errors import CommandError
+from respkv.node.frontend.connection import Connection
+from respkv.own_modules import run_module
+
+logger = logging.getLogger("respkv")
+
+CHUNK_BYTES: Final = 256 << 10  # at most two are in the client's output buffer
+POLL_SECONDS: Final = 0.002
+STALLED_SECONDS_MAX: Final = 60
+
+
+async def send_rdb(session: Connection) -> None:
+    """Send a file with every write acknowledged so far to a suspended client, and close it."""
+    node = session.node
+    try:
+        if not await _succeeds(node.confirm_users):
+            raise CommandError(b"TRYAGAIN this node cannot reach a leader")
+        if not await _succeeds(node.snapshots.start):
+            raise CommandError(b"ERR the snapshot could not be written; see the log")
+        with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
+            await _convert(session, file)
+            await _send(session, file)
+    except OSError as error:
+        logger.error("the RDB file for a client failed: %s", error)
+        session.abort()
+    except CommandError as error:
+        node.router.answer(session, error)
+    finally:
+        node.backups.is_sending_rdb = False
+    if not session.closing:
+        session.close_now()
+
+
+async def _succeeds(start: Callable[[Callable[[bool], None]], None]) -> bool:
+    results: asyncio.Queue[bool] = asyncio.Queue()
+    start(results.put_nowait)
+    return await results.get()
+
+
+async def _convert(session: Connection, file: IO[bytes]) -> None:
+    arguments = str(os.getpid()), str(session.node.config["dir"]), session.rdb_content
+    command = [*run_module("respkv.node.rdb_child"), *arguments]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file) as process:
+        try:
+            status = await asyncio.to_thread(process.wait)
+        finally:
+            process.kill()  # if the server is shutting down
+    if status:
+        raise CommandError(
+            b"ERR the RDB file could not be written: see the log, or use respkv export"
+        )
+
+
+async def _send(session: Connection, file: IO[bytes]) -> None:
+    loop = asyncio.get_running_loop()
+    data = b"$%d\r\n" % file.seek(0, os.SEEK_END)
+    file.seek(0)
+    while data and not session.closing:
+        session.push(data)
+        session.send_replies()
+        session.last_input = session.node.turn_time  # it is not idle
+        deadline = loop.time() + STALLED_SECONDS_MAX
+        while not session.closing and session.output_bytes() > CHUNK_BYTES:
+            if loop.time() > deadline:
+                raise TimeoutError("the client does not read it")
+            await asyncio.sleep(POLL_SECONDS)
+        data = await asyncio.to_thread(file.read, CHUNK_BYTES)
