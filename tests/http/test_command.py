@@ -87,7 +87,8 @@ def test_upstash_for_python_runs_unchanged(http, served):
 
 @pytest.mark.ecosystem
 def test_upstash_for_node_runs_unchanged(http, served):
-    command = ["node", str(NODE_CLIENT / "upstash.mjs"), f"{served.address}/upstash"]
+    mode = "cluster" if served.get("/node-info")["is_cluster"] else "standalone"
+    command = ["node", str(NODE_CLIENT / "upstash.mjs"), f"{served.address}/upstash", mode]
     run = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert run.returncode == 0, run.stdout + run.stderr
 

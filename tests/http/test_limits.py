@@ -3,6 +3,7 @@
 import asyncio
 
 import httpx
+import pytest
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -37,3 +38,19 @@ async def test_requests_and_bodies_in_flight_are_bounded():
         release.set()
         assert {(await each).status_code for each in waiting} == {200}
         assert (await http.put("/kv/a", content=b"x" * 40)).status_code == 200
+
+
+async def test_a_silent_upload_gets_408_and_frees_its_share():
+    async def app(scope, receive, send):
+        await Response(await Request(scope, receive).body())(scope, receive, send)
+
+    async def falls_silent():
+        yield b"x" * 90
+        await asyncio.Event().wait()
+
+    transport = httpx.ASGITransport(Limits(app, bodies_bytes_max=100, silence_seconds=0.01))
+    async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as http:
+        with pytest.raises(Problem) as refused:
+            await http.put("/kv/a", content=falls_silent())
+        assert refused.value.status == 408
+        assert (await http.put("/kv/a", content=b"x" * 90)).status_code == 200

@@ -27,6 +27,12 @@ def test_responses_match_the_document(case: schemathesis.Case, http_standalone: 
     )
 
 
+@document.exclude(path_regex="^/(kv|command|upstash|events)").parametrize()
+@settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck))
+def test_no_other_route_fails_internally(case: schemathesis.Case, http_standalone: HttpServer):
+    assert case.call(base_url=http_standalone.address).status_code != 500
+
+
 def test_every_route_is_described_with_examples(http):
     document = http.get("/openapi.json").json()
     for path, methods in document["paths"].items():

@@ -1,5 +1,6 @@
-// @upstash/redis, unchanged, against /upstash: node upstash.mjs URL
+// @upstash/redis and @upstash/ratelimit, unchanged, against /upstash: node upstash.mjs URL MODE
 import assert from "node:assert/strict";
+import { Ratelimit } from "@upstash/ratelimit";
 import { Redis } from "@upstash/redis";
 
 const redis = new Redis({ url: process.argv[2], token: "any", retry: false });
@@ -41,3 +42,44 @@ assert.equal(new Set(found).size, await redis.dbsize());
 assert.equal(await redis.eval("return redis.call('GET', KEYS[1])", ["count"], []), 50);
 await assert.rejects(redis.exec(["INCR", "hash"]), /WRONGTYPE/);
 await assert.rejects(redis.exec(["SUBSCRIBE", "news"]), /SUBSCRIBE is not supported over HTTP/);
+
+const typed = [];
+do {
+  const [next, keys] = await redis.scan(cursor, { match: "hash", withType: true });
+  typed.push(...keys);
+  cursor = String(next);
+} while (cursor !== "0");
+assert.deepEqual(typed, [{ key: "hash", type: "hash" }]);
+
+const encoded = new Redis({ url: process.argv[2], token: "any", responseEncoding: "base64" });
+assert.deepEqual(await encoded.mget("{u}text"), ["OK"]);
+
+for (const [command, name, kind] of [["subscribe", "news/a", "message"], ["psubscribe", "n*", "pmessage"]]) {
+  const subscriber = redis[command](name);
+  const next = (type) => new Promise((resolve) => subscriber.on(type, resolve));
+  await next(command);
+  const [{ channel, message }] = await Promise.all([next(kind), redis.publish("news/a", { text: "a,b\n" })]);
+  assert.deepEqual([channel, message], ["news/a", { text: "a,b\n" }]);
+  await subscriber.unsubscribe();
+}
+
+const isCluster = process.argv[3] === "cluster";
+for (const [name, ...more] of [["fixedWindow"], ["slidingWindow"], ["tokenBucket", 2]]) {
+  const limit = new Ratelimit({
+    redis,
+    limiter: Ratelimit[name](2, "10000 d", ...more),
+    timeout: 0, // otherwise a slow reply counts as permission
+    analytics: true,
+    ...(isCluster && name === "slidingWindow" ? { prefix: "{limits}" } : {}),
+  });
+  for (const expected of [true, true, false]) {
+    const { success, pending } = await limit.limit(name);
+    assert.equal(success, expected);
+    await pending;
+  }
+  assert.equal((await limit.getRemaining(name)).remaining, 0);
+  if (!isCluster) {
+    await limit.resetUsedTokens(name);
+    assert.equal((await limit.limit(name)).success, true);
+  }
+}

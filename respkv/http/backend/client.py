@@ -64,7 +64,7 @@ class Nodes:
         self.login = login
         self.pool = Pool(login, topology.monitor.tls)
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
-        self.scripts_denied_until = 0.0  # by the monotonic clock; see `store.put`
+        self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
 
     async def call(self, *argv: Word, is_own_script: bool = False) -> Any:
         """Run a command on the leader of its keys, and return the reply.

@@ -12,13 +12,13 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 
 from respkv.http.backend.client import RETRY_SECONDS, Nodes
-from respkv.http.backend.connection import checked
+from respkv.http.backend.connection import Word, checked
 from respkv.http.codec.offload import offload
 from respkv.http.codec.values import patched, tag_and_members, value_member
 from respkv.http.preconditions import ALWAYS, Conditions
 from respkv.http.problems import Problem, is_denial, unavailable
 
-DENIED_SECONDS: Final = 60.0  # for which `put` avoids its script after the ACL has denied it
+DENIED_SECONDS: Final = 60.0  # for which `_write` avoids its script after the ACL has denied it
 
 # The command that reads a whole container, by type. Must match `_TAG`.
 _ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
@@ -73,24 +73,7 @@ return there and 1 or 0
 )
 
 
-class Script:
-    """A Lua script, run with EVALSHA and with EVAL after a NOSCRIPT error."""
-
-    def __init__(self, source: str) -> None:
-        self._source = source
-        self._hash = hashlib.sha1(source.encode()).hexdigest()
-
-    async def run(self, nodes: Nodes, key: bytes, *arguments: bytes | str | int) -> Any:
-        """Run the script on one key; raises the same errors as `Nodes.call`."""
-        try:
-            return await nodes.call("EVALSHA", self._hash, 1, key, *arguments, is_own_script=True)
-        except ResponseError as error:
-            if not str(error).startswith("NOSCRIPT"):
-                raise
-        return await nodes.call("EVAL", self._source, 1, key, *arguments, is_own_script=True)
-
-
-_write: Final = Script(_WRITE)
+_WRITE_SHA: Final = hashlib.sha1(_WRITE.encode(), usedforsecurity=False).hexdigest()
 _IF_MISSING: Final = Conditions(none_match="*")
 
 
@@ -142,31 +125,12 @@ async def put(
     Raises:
         Problem: a precondition failed; also the errors of `Nodes.call`.
     """
-    if conditions is ALWAYS and time.monotonic() < nodes.scripts_denied_until:
-        return await _put_without_script(nodes, key, data, ttl_ms)
     if conditions == _IF_MISSING:
         return await create(nodes, key, data, ttl_ms, conditions)
-    try:
-        existed = await _write.run(
-            nodes, key, conditions.match, conditions.none_match, "SET", data, *_expiry(ttl_ms)
-        )
-    except ResponseError as error:
-        if conditions is not ALWAYS or not is_denial(error):
-            raise
-        is_new = await _put_without_script(nodes, key, data, ttl_ms)
-        nodes.scripts_denied_until = time.monotonic() + DENIED_SECONDS
-        return is_new
+    existed = await _write(nodes, key, conditions, "SET", data, *_expiry(ttl_ms))
     if existed < 0:
         raise _precondition_failed(conditions, existed == -1)
     return not existed
-
-
-async def _put_without_script(nodes: Nodes, key: bytes, data: bytes, ttl_ms: int) -> bool:
-    """Store a string with no permission but SET. A new key takes a second round trip."""
-    while await nodes.call("SET", key, data, "XX", *_expiry(ttl_ms)) is None:
-        if await create(nodes, key, data, ttl_ms):
-            return True
-    return False
 
 
 async def create(
@@ -213,7 +177,7 @@ async def merge(
             )
         data = await offload(patched, before.data, patch)
         expiry = _expiry(ttl_ms) if ttl_ms else ("KEEPTTL",)
-        written = await _write.run(nodes, key, before.tag, "", "SET", data, *expiry)
+        written = await _write(nodes, key, Conditions(before.tag), "SET", data, *expiry)
         if written > 0:
             return Stored("string", tag_of(data), data)
     raise unavailable("The key keeps being modified concurrently")
@@ -228,11 +192,64 @@ async def delete(nodes: Nodes, key: bytes, conditions: Conditions = ALWAYS) -> N
     if conditions is ALWAYS:
         existed = await nodes.call("DEL", key)
     else:
-        existed = await _write.run(nodes, key, conditions.match, conditions.none_match, "DEL")
+        existed = await _write(nodes, key, conditions, "DEL")
     if existed in (0, -2):
         raise missing()
     if existed == -1:
         raise _precondition_failed(conditions, True)
+
+
+async def _write(nodes: Nodes, key: bytes, conditions: Conditions, *command: Word) -> int:
+    """Run SET or DEL, given without its key, if the conditions hold; return as `_WRITE` does."""
+    if time.monotonic() < nodes.scripts_denied_until and conditions is ALWAYS:
+        return await _set_without_script(nodes, key, *command[1:])
+    try:
+        return int(await _run_script(nodes, key, conditions.match, conditions.none_match, *command))
+    except ResponseError as error:
+        if not is_denial(error):
+            raise
+        if conditions is not ALWAYS:
+            return await _compare_and_write(nodes, key, conditions, error, *command)
+    existed = await _set_without_script(nodes, key, *command[1:])
+    nodes.scripts_denied_until = time.monotonic() + DENIED_SECONDS
+    return existed
+
+
+async def _run_script(nodes: Nodes, *arguments: Word) -> Any:
+    try:
+        return await nodes.call("EVALSHA", _WRITE_SHA, 1, *arguments, is_own_script=True)
+    except ResponseError as error:
+        if not str(error).startswith("NOSCRIPT"):
+            raise
+    return await nodes.call("EVAL", _WRITE, 1, *arguments, is_own_script=True)
+
+
+async def _set_without_script(nodes: Nodes, *arguments: Word) -> int:
+    """Write with no permission but SET. A new key takes a second round trip."""
+    while not await nodes.call("SET", *arguments, "XX"):
+        if await nodes.call("SET", *arguments, "NX"):
+            return 0
+    return 1
+
+
+async def _compare_and_write(
+    nodes: Nodes, key: bytes, conditions: Conditions, denial: ResponseError, *command: Word
+) -> int:
+    """Write conditionally for a user who may not run scripts. That works only on strings."""
+    name, *arguments = command
+    while True:
+        before = await read(nodes, key)
+        if not conditions.hold(before.tag if before else None):
+            return -1 if before else -2
+        if before is None:
+            if name == "DEL" or await nodes.call(name, key, *arguments, "NX"):
+                return 0
+        elif before.kind != "string":
+            raise denial
+        elif await nodes.call(
+            "DELEX" if name == "DEL" else name, key, *arguments, "IFEQ", before.data
+        ):
+            return 1
 
 
 def missing() -> Problem:

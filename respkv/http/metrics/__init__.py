@@ -1,0 +1,1 @@
+"""Converts the replies of a node to Prometheus metrics."""

@@ -1,0 +1,125 @@
+"""The `respkv_*` metrics, which redis_exporter does not have."""
+
+from typing import Final
+
+from respkv.cluster.info_parser import parse_info_value, parse_partitions
+from respkv.http.metrics.page import Page
+
+# Field of INFO -> metric type, name without the "respkv_" prefix, and help text.
+OWN: Final = {
+    "partitions": ("gauge", "partitions", "Partitions that the node votes in"),
+    "partitions_led": ("gauge", "partitions_led", "Partitions that the node leads"),
+    "term": ("gauge", "raft_term", "Highest Raft term among the node's partitions"),
+    "elections_started": ("counter", "raft_elections_total", "Elections that the node started"),
+    "transfers": ("counter", "raft_transfers_total", "Leadership transfers to other nodes"),
+    "commit_index": ("gauge", "raft_commit_index", "Sum of the commit indexes of all partitions"),
+    "applied_index": (
+        "gauge",
+        "raft_applied_index",
+        "Sum of the applied indexes of all partitions",
+    ),
+    "snapshot_index": ("gauge", "snapshot_index", "Sum of the snapshot indexes of all partitions"),
+    "syncs": ("counter", "syncs_total", "WAL fsyncs"),
+    "sync_seconds": ("counter", "sync_seconds_total", "Time spent in WAL fsyncs"),
+    "writes_waited": ("counter", "writes_waited_total", "Commands that waited for a log entry"),
+    "write_wait_seconds": (
+        "counter",
+        "write_wait_seconds_total",
+        "Total latency of logged commands",
+    ),
+    "reads_waited": ("counter", "reads_waited_total", "Reads that waited for a quorum"),
+    "read_wait_seconds": ("counter", "read_wait_seconds_total", "Total latency of quorum reads"),
+    "ready": ("gauge", "ready", "1 while the node serves clients"),
+    "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
+    "aof_current_size": ("gauge", "log_bytes", "Size of the WAL"),
+    "lease_reads": ("counter", "lease_reads_total", "Reads served under a leader lease"),
+    "peer_queue_bytes": ("gauge", "peer_queue_bytes", "Bytes queued for the slowest peer"),
+    "publications_sent": ("counter", "publications_sent_total", "Pub/sub messages sent to peers"),
+    "publications_received": (
+        "counter",
+        "publications_received_total",
+        "Pub/sub messages received from peers",
+    ),
+    "publications_dropped": (
+        "counter",
+        "publications_dropped_total",
+        "Pub/sub messages dropped because a peer was too slow",
+    ),
+    "respkv_unknown_outcomes": (
+        "counter",
+        "unknown_outcomes_total",
+        "Connections closed because the outcome of a command was unknown",
+    ),
+    "respkv_internal_errors": (
+        "counter",
+        "internal_errors_total",
+        "Commands that hit an internal error",
+    ),
+    "tls_server_cert_expires_in_seconds": (
+        "gauge",
+        "tls_server_certificate_seconds",
+        "Time until tls-cert-file expires",
+    ),
+    "tls_ca_cert_expires_in_seconds": (
+        "gauge",
+        "tls_ca_certificate_seconds",
+        "Time until tls-ca-cert-file expires",
+    ),
+    "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),
+    "respkv_backup_kept_bytes": (
+        "gauge",
+        "backup_kept_bytes",
+        "Log entries kept on disk for a backup that is behind",
+    ),
+}
+# Field of INFO and metric name -> help text. The metric is absent while the field is -1.
+BACKUP_AGES: Final = {
+    "respkv_backup_age_seconds": "Age of the newest moment that a backup can restore",
+    "respkv_backup_follow_age_seconds": "Age of the newest moment that backup follow has stored",
+    "respkv_backup_gap_age_seconds": "Time since backup follow last found a gap",
+}
+
+
+def add_own(page: Page, fields: dict[str, str], info: str) -> None:
+    """Add the `respkv_*` metrics."""
+    version = fields.get("respkv_version", "")
+    page.add("gauge", "respkv_info", 1, "respkv version", version=version)
+    for field, (kind, name, help_text) in OWN.items():
+        if field in fields:
+            page.add(kind, f"respkv_{name}", fields[field], help_text)
+    for field, help_text in BACKUP_AGES.items():
+        if float(fields.get(field, -1)) >= 0:
+            page.add("gauge", field, fields[field], help_text)
+    partitions = parse_partitions(info)
+    leaderless = sum([row["leader"] == 0 for row in partitions])
+    page.add(
+        "gauge",
+        "respkv_partitions_without_leader",
+        leaderless,
+        "Partitions on this node without a known leader",
+    )
+    for row in partitions:
+        page.add(
+            "gauge",
+            "respkv_partition_leader",
+            int(row["role"] == "leader"),
+            "Whether the node leads a partition",
+            partition=str(row["partition"]),
+        )
+    for field, text in fields.items():
+        if field.startswith("follower_"):
+            peer = _name_of(fields, field.removeprefix("follower_"))
+            parts = parse_info_value(text)
+            lag_help, silence_help = (
+                "Follower lag in log entries",
+                "Seconds since a follower last responded",
+            )
+            page.add("gauge", "respkv_raft_lag_entries", parts["lag_entries"], lag_help, peer=peer)
+            page.add(
+                "gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], silence_help, peer=peer
+            )
+
+
+def _name_of(fields: dict[str, str], number: str) -> str:
+    """Return the node ID for a Raft member number."""
+    return parse_info_value(fields.get(f"node{number}", "")).get("id", number)
