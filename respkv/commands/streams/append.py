@@ -13,6 +13,7 @@ from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, SEQUENCE_MASK
+from respkv.keyspace.types.stream_producers import Record, added_ms
 
 ENTRY_BYTES_MAX: Final = 1 << 30  # all fields and values of one entry
 APPROXIMATE_LIMIT: Final = 100 * NODE_ENTRIES_MAX  # the most entries that "~" removes without LIMIT
@@ -189,7 +190,12 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
         keyspace.set(key, stream)
     stream.append(entry_id, items)
     if options.producer:
-        record_message(keyspace, stream, options.producer, options.message, entry_id)
+        # Log time stands still during an import, so the record would expire at the cut-over.
+        since_ms = (
+            keyspace.to_log_ms(added_ms(entry_id)) if options.is_replayed else keyspace.now_ms
+        )
+        record = Record(options.producer, options.message, entry_id, since_ms)
+        record_message(keyspace, stream, record)
     keyspace.notify(STREAM, b"xadd", key)
     if options.trims and options.trim(stream):
         keyspace.notify(STREAM, b"xtrim", key)

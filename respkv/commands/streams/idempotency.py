@@ -51,17 +51,15 @@ def xidmprecord(keyspace: Keyspace, argv: Argv) -> str:
         raise CommandError(b"ERR No such message in stream")
     known = _producers_of(stream).find(producer, message, keyspace.now_ms)
     if known is None:
-        record_message(keyspace, stream, producer, message, entry_id)
+        record_message(keyspace, stream, Record(producer, message, entry_id, keyspace.now_ms))
     elif known.entry_id != entry_id:
         raise CommandError(b"ERR IID already exists for this producer with a different stream ID")
     return OK
 
 
-def record_message(
-    keyspace: Keyspace, stream: Stream, producer: bytes, message: bytes, entry_id: int
-) -> None:
-    """Record that a producer's message has become the entry `entry_id`."""
-    _producers_of(stream).add(Record(producer, message, entry_id, keyspace.now_ms))
+def record_message(keyspace: Keyspace, stream: Stream, record: Record) -> None:
+    """Record which entry a producer's message has become."""
+    _producers_of(stream).add(record, keyspace.now_ms)
 
 
 def content_id(items: list[bytes]) -> bytes:

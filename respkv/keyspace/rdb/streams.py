@@ -13,7 +13,13 @@ from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import NEVER
-from respkv.keyspace.types.stream_producers import DURATION_MAX_S, MAXSIZE_MAX, Producers, Record
+from respkv.keyspace.types.stream_producers import (
+    DURATION_MAX_S,
+    MAXSIZE_MAX,
+    Producers,
+    Record,
+    added_ms,
+)
 
 PLAIN: Final = 15
 WITH_COUNTERS: Final = 19
@@ -265,7 +271,7 @@ def _pack_time(time_ms: int) -> bytes:
 
 
 def _read_producers(reader: Reader) -> Producers | None:
-    """Return None for a stream that has never used idempotency. A record dates from its entry."""
+    """Return None for a stream that has never used idempotency."""
     producers = Producers(reader.length(), reader.length())
     if not (1 <= producers.duration_s <= DURATION_MAX_S and 1 <= producers.maxsize <= MAXSIZE_MAX):
         raise BadDataFormat
@@ -273,7 +279,7 @@ def _read_producers(reader: Reader) -> Producers | None:
         producer = reader.string()
         for _ in range(reader.count(least=0)):
             message, entry_id = reader.string(), _length_id(reader)
-            producers.store(Record(producer, message, entry_id, min(entry_id >> 64, _I64_END - 1)))
+            producers.store(Record(producer, message, entry_id, added_ms(entry_id)))
     producers.added, producers.duplicates = reader.length(), reader.length()
     if max(producers.added, producers.duplicates) >= _I64_END:
         raise BadDataFormat

@@ -30,6 +30,11 @@ class Record(NamedTuple):
     since_ms: int
 
 
+def added_ms(entry_id: int) -> int:
+    """Return the Unix time in a generated id, from which a record of another server dates."""
+    return min(entry_id >> 64, _COUNTER_MAX)
+
+
 class Producers:
     """The last `maxsize` records of each producer, each retained for `duration_s` seconds."""
 
@@ -69,13 +74,13 @@ class Producers:
         """Count a message that was not added again."""
         self.duplicates = min(self.duplicates + 1, _COUNTER_MAX)
 
-    def add(self, record: Record) -> None:
-        """Store and count a record that begins now, and remove a few expired ones."""
+    def add(self, record: Record, now_ms: int) -> None:
+        """Store and count a record, and remove a few expired ones."""
         self.store(record)
         self.added = min(self.added + 1, _COUNTER_MAX)
-        for _ in range(REMOVED_PER_ADD):
+        for _ in range(min(REMOVED_PER_ADD, self.count)):
             oldest = self._oldest()
-            if self.is_live(oldest, record.since_ms):
+            if self.is_live(oldest, now_ms):
                 break
             self._remove(oldest)
 

@@ -1,4 +1,4 @@
-"""Blocking XREAD and XREADGROUP on several connections, compared with redis-server."""
+"""Blocking XREAD and XREADGROUP on several connections, compared with Redis and Valkey."""
 
 import pytest
 

@@ -86,8 +86,10 @@ def test_idempotency_records_expire_and_do_not_accumulate(handlers: Ours) -> Non
 
 
 def test_replayed_calls_take_the_forms_of_a_replication_stream(handlers: Ours) -> None:
+    handlers.set_log_time(1)
     run(handlers, "XADD s REPLAYED IDMP p i 1-1 a 1; XADD s REPLAYED IDMP p i 2-1 a 1")
     run(handlers, "XADD s REPLAYED IDMP p i * a 1; XADD s REPLAYED IDMP p forgotten * a 1")
+    handlers.set_log_time(100_001)  # a record dates from its entry
     assert run(handlers, "XADD s IDMP p i * a 1") == b"2-1"
     assert run(handlers, "XTRIM s REPLAYED MAXLEN = 0 LIMIT 1") == 2
 
