@@ -178,6 +178,10 @@ _STREAMS = [
     *_on_copy("stream", "XTRIM new MAXLEN 1", "XREADGROUP GROUP g c STREAMS new >"),
     *_on_copy("pending", "XACK new g {ids}", "XCLAIM new g x 0 {ids}", "XGROUP DESTROY new g"),
     *_on_copy("pending", "XAUTOCLAIM new g x 0 0 COUNT {n}", "XGROUP DELCONSUMER new g c"),
+    *_on_copy("pending", "XACKDEL new g IDS {n} {ids}", "XDELEX new DELREF IDS {n} {ids}"),
+    *_on_copy("pending", "XNACK new g FAIL IDS {n} {ids}", "XTRIM new MAXLEN 1 DELREF"),
+    *_on_copy("pending", "XREADGROUP GROUP g x CLAIM 0 STREAMS new >"),
+    *_on_copy("stream", "XCFGSET new IDMP-MAXSIZE 5", "XIDMPRECORD new producer message 1-1"),
 ]
 _GENERIC = [
     *_plain("TYPE list", "OBJECT ENCODING set", "OBJECT REFCOUNT set", "OBJECT IDLETIME set"),
