@@ -72,7 +72,7 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
 @command(arity=2, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
 def hlen(keyspace: Keyspace, argv: Argv) -> int:
     hash_ = lookup_any_hash(keyspace, argv[1])
-    if isinstance(hash_, Hash):
+    if isinstance(hash_, Hash) and hash_.deadlines is not None:
         return len(hash_) - hash_.count_expired(keyspace.now_ms)
     return 0 if hash_ is None else len(hash_)
 
