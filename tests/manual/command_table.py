@@ -1,14 +1,15 @@
-"""Generates the table of supported commands from declarations, tests and a real redis-server.
+"""Generates the table of supported commands from declarations, tests and the reference servers.
 
 python -m tests.manual.command_table           prints the table
 python -m tests.manual.command_table --write   writes it into docs/commands.md
 
-A command is *compared* when a differential test sends it to both redis-server and respkv.
+A command is *compared* when a differential test sends it to both a reference server and respkv.
 """
 
 import re
 import sys
 import tempfile
+from contextlib import closing
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -16,7 +17,7 @@ from typing import Final
 import respkv.node.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.commands.table import lookup
 from tests.commands.comparison import parse
-from tests.commands.reference import Reference
+from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, Reference
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "commands.md"
@@ -25,8 +26,13 @@ BEGIN: Final = "<!-- commands begin: python -m tests.manual.command_table --writ
 END: Final = "<!-- commands end -->"
 GROUPS: Final = (
     "generic string list hash set sorted-set bitmap hyperloglog geo stream pubsub transactions "
-    "scripting connection server cluster"
+    "scripting connection server cluster array module"
 ).split()
+SERVERS: Final = {
+    REDIS_7: "redis-server 7.0.15",
+    VALKEY: "valkey-server 9.1.0",
+    REDIS_8: "redis-server 8.8.0",
+}
 # Declared only so that clients get an error that explains the alternative.
 REFUSED: Final = frozenset(
     (
@@ -38,17 +44,21 @@ REFUSED: Final = frozenset(
 )
 
 
-def commands_of_redis(reference: Reference) -> dict[str, list[str]]:
-    """Return the names of Redis' commands and subcommands by group."""
-    groups: dict[str, list[str]] = {group: [] for group in GROUPS}
-    docs = parse(reference.call([b"COMMAND", b"DOCS"]))
+def commands_of(kind: str) -> dict[str, str]:
+    """Start a reference server, and return the group of each of its commands and subcommands."""
+    groups = {}
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        closing(Reference(Path(scratch), kind=kind)) as server,
+    ):
+        docs = parse(server.call([b"COMMAND", b"DOCS"]))
     assert isinstance(docs, list)
     for name, doc in zip(docs[::2], docs[1::2], strict=True):
         fields = dict(zip(doc[::2], doc[1::2], strict=True))
         group = fields[b"$group"][1:].decode()
         subcommands = fields.get(b"$subcommands", [])[::2]
         for full_name in subcommands or [name]:
-            groups[group].append(full_name[1:].decode().upper())
+            groups[full_name[1:].decode().upper()] = group
     return groups
 
 
@@ -74,44 +84,36 @@ def compared_names() -> set[str]:
     return found
 
 
-def table(reference: Reference) -> str:
-    """Return the table in Markdown: a row for each group."""
+def table() -> str:
+    """Return two tables in Markdown: the counts for each server, and the commands of each group."""
+    by_server = {title: commands_of(kind) for kind, title in SERVERS.items()}
+    groups = {name: group for each in by_server.values() for name, group in each.items()}
+    supported = set(filter(is_declared, groups)) - REFUSED
+    lines = ["| server | commands and subcommands | supported | refused |", "|---|---|---|---|"]
+    for title, names in by_server.items():
+        count = len(supported.intersection(names))
+        lines.append(f"| {title} | {len(names)} | {count} | {len(names) - count} |")
+    lines += [
+        "",
+        "An asterisk marks the commands that no test compares with one of these servers.",
+        "",
+        "| group | supported | [refused](#unsupported-commands) |",
+        "|---|---|---|",
+    ]
     compared = compared_names()
-    rows = []
-    supported_count = total = 0
-    for group, names in commands_of_redis(reference).items():
-        supported = [name for name in sorted(names) if is_declared(name) and name not in REFUSED]
-        unsupported = sorted(set(names) - set(supported))
-        supported_count += len(supported)
-        total += len(names)
-        shown = [name if name in compared else f"{name}\\*" for name in supported]
-        cells = [" ".join(cell).replace("|", "&nbsp;") for cell in (shown, unsupported)]
-        rows.append(f"| {group} | {cells[0]} | {cells[1]} |")
-    return "\n".join(
-        [
-            f"respkv supports {supported_count} of the {total} commands and subcommands of "
-            "redis-server 7.0.15.",
-            "An asterisk marks those that no test compares with redis-server.",
-            "",
-            "| group | supported | [unsupported](#unsupported-commands) |",
-            "|---|---|---|",
-            *rows,
+    for group in sorted(set(groups.values()), key=GROUPS.index):
+        members = {name for name in groups if groups[name] == group}
+        shown = [name if name in compared else f"{name}\\*" for name in sorted(members & supported)]
+        cells = [
+            " ".join(cell).replace("|", "&nbsp;") for cell in (shown, sorted(members - supported))
         ]
-    )
-
-
-def compared() -> str:
-    """Start redis-server, and return the table for its commands."""
-    with tempfile.TemporaryDirectory() as directory:
-        reference = Reference(Path(directory))
-        text = table(reference)
-        reference.close()
-    return text
+        lines.append(f"| {group} | {cells[0]} | {cells[1]} |")
+    return "\n".join(lines)
 
 
 def main() -> int:
     """Print the table, or write it into its page."""
-    return print_or_write(__doc__, PAGE, BEGIN, compared, END)
+    return print_or_write(__doc__, PAGE, BEGIN, table, END)
 
 
 if __name__ == "__main__":

@@ -218,7 +218,5 @@ def test_keys_of_matches_getkeys() -> None:
     assert keys_of(resolve([b"DBSIZE"]), [b"DBSIZE"]) == []
 
 
-def test_commands_page_has_the_generated_table(reference: Reference) -> None:
-    assert between(PAGE, BEGIN, END) == table(reference), (
-        "python -m tests.manual.command_table --write"
-    )
+def test_commands_page_has_the_generated_table(redis_programs: None) -> None:
+    assert between(PAGE, BEGIN, END) == table(), "python -m tests.manual.command_table --write"
