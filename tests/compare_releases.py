@@ -18,7 +18,7 @@ from typing import Final
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshot_format import Digest
-from tests.commands.reference import Ours
+from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import unpack
 
@@ -73,6 +73,15 @@ class RecordingSearch(Search):
     def __init__(self) -> None:
         super().__init__(lambda _: None)
         self.leaders: list[Leader] = []
+
+    def _call(self, argv: Argv) -> bytes:
+        """Sometimes let a call meet expired keys: even one that fails must remove the same keys."""
+        ours = self._ours
+        if argv[0] not in (b"DUMP", b"RESTORE") and self._rng.randrange(10) == 0:
+            for word in argv[1:]:
+                ours.call([b"PEXPIRE", word, b"1"])
+            ours.set_log_time(ours.keyspace.now_ms + 2)
+        return super()._call(argv)
 
     def _begin(self, proves: bool) -> None:
         super()._begin(proves=False)

@@ -83,6 +83,9 @@ _STRINGS = [
     *_creating("PSETEX new 900000 {text}", "INCR new", "DECR new", "INCRBY new {n}"),
     *_creating("DECRBY new {n}", "INCRBYFLOAT new {n}.1"),
     *_on_copy("string", "APPEND new {text}", "SETRANGE new {half} {text}", "GETSET new {text}"),
+    *_on_copy("string", "SET new x IFEQ {text}", "DELIFEQ new {text}"),
+    *_on_copy("string", "DIGEST new", "DELEX new IFDNE 0123456789abcdef"),
+    *_creating("INCREX new UBOUND {n} EX 900 ENX"),
     *_on_copy("string", "GETDEL new", "GETEX new EX 900"),
     Case("LCS string string2", sizes=_SMALL),  # quadratic
     Case("LCS string string2 IDX", sizes=_SMALL),
@@ -202,7 +205,7 @@ _GENERIC = [
 ]
 # These come last, because they remove the keys of the other cases.
 _DATABASES = [
-    *_after("FLUSHALL SYNC", _KEYS, "MSETNX {key_values}"),
+    *_after("FLUSHALL SYNC", _KEYS, "MSETNX {key_values}", "MSETEX {n} {key_values} EX 900"),
     *_after(_KEYS, "MGET {keys}", "EXISTS {keys}", "TOUCH {keys}", "KEYS *", "KEYS k:*7"),
     *_after(_KEYS, "SCAN 0 COUNT {n}", "RANDOMKEY", "DBSIZE", "SWAPDB 0 1"),
     *_after(_KEYS, "DEL {keys}", "UNLINK {keys}", "FLUSHDB", "FLUSHALL"),

@@ -16,6 +16,7 @@ from typing import Final
 
 from respkv.clock import SeededRng
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
+from respkv.errors import NeedsUpgrade
 from respkv.keyspace.rdb.listpack import pack_listpack
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
@@ -98,7 +99,7 @@ class Search:
             Exception: an internal error, which no client must be able to cause.
         """
         rng = self._rng = Random(seed)
-        calls = CallGenerator(SeededRng(seed))
+        calls = CallGenerator(SeededRng(seed), newer=True)
         self._begin(proves=seed % VERIFIED_EVERY == 0)
         with lowered_threshold(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
             if seed % RESTORED_EVERY == 0:
@@ -165,7 +166,7 @@ class Search:
             for _ in range(rng.choice((0, 1, 1, 2, 3))):
                 self._damage(body, bodies)
             reply = self._call([b"RESTORE", key, b"0", seal(bytes(body)), b"REPLACE"])
-            assert reply in (b"+OK\r\n", b"-ERR Bad data format\r\n"), reply
+            assert reply[1:-2] in (b"OK", b"ERR Bad data format", NeedsUpgrade.default_text), reply
             if reply.startswith(b"+"):
                 again = self._call([b"DUMP", key])
                 payload = again[again.index(b"\n") + 1 : -2]

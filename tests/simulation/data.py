@@ -59,7 +59,9 @@ class DataWorkload:
     def __init__(self, world: World, databases: int) -> None:
         self._world = world
         self._databases = databases
-        self._calls = [CallGenerator(world.rng, b"{d%d}" % slot) for slot in range(SLOTS)]
+        self._calls = [
+            CallGenerator(world.rng, b"{d%d}" % slot, newer=True) for slot in range(SLOTS)
+        ]
 
     def burst(self, client: SimulatedClient) -> list[Call]:
         """Return the next few calls, all for one slot, usually one that the client's node leads."""

@@ -5,7 +5,7 @@ from typing import Final
 from respkv.commands.arguments import INT64_MAX, parse_int64
 from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS, accepts_newer_option
 from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
-from respkv.errors import BadSyntax, BusyKey, CommandError
+from respkv.errors import BadDataFormat, BadPayload, BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
@@ -63,8 +63,8 @@ def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
 def _load(keyspace: Keyspace, payload: bytes) -> Neutral:
     size, version = body_bytes(payload), version_of(payload)
     # Some migration tools put an old version on a value of a new type.
-    if version > REDIS_7_0 or payload[0] > STREAM_2:
-        accepts_newer_option(keyspace)
+    if (version > REDIS_7_0 or payload[0] > STREAM_2) and not accepts_newer_option(keyspace):
+        raise BadPayload if version > REDIS_7_0 else BadDataFormat
     return load_value(
         payload, size, version, with_trailer=keyspace.semantics >= NEWER_COMMANDS_SEMANTICS
     )
