@@ -12,9 +12,7 @@ from starlette.responses import Response
 from starlette.routing import Match
 
 from respkv import __version__
-from respkv.http.backend import overview
 from respkv.http.backend.client import Nodes
-from respkv.http.backend.collector import Collector
 from respkv.http.backend.connection import DEFAULT_USER, Login
 from respkv.http.backend.dev_writer import DevWriter
 from respkv.http.backend.monitor import Monitor
@@ -28,8 +26,10 @@ from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.prefix import PrefixedLocation
 from respkv.http.middleware.security import AccessGuard
 from respkv.http.middleware.semantics import HeadAndPreconditions
+from respkv.http.overview.collector import Collector
 from respkv.http.problems import Problem, refused, response_to
 from respkv.http.routes import (
+    browse,
     command,
     dashboard,
     dev,
@@ -40,6 +40,7 @@ from respkv.http.routes import (
     kv_bulk,
     members,
     metrics,
+    overview,
     session,
     status,
     upstash,
@@ -70,6 +71,7 @@ def create_app(
         app.state.sessions = Sessions()
         app.state.upstash_scripts = UpstashScripts()
         app.state.collector = Collector(monitor, is_dev=bool(dev_control))
+        app.state.collector.start()
         app.state.dev_control = dev_control
         app.state.dev_writer = DevWriter(Nodes(topology, Login(DEFAULT_USER, credentials.login)))
         yield
@@ -87,7 +89,7 @@ def create_app(
     )
     for problem in (Problem, ResponseError, HTTPException, RequestValidationError):
         app.add_exception_handler(problem, handle_error)
-    for part in (kv_bulk, kv, command, upstash, session, health, metrics, dashboard, docs):
+    for part in (kv_bulk, kv, browse, command, upstash, session, health, metrics, dashboard, docs):
         app.include_router(part.router)
     for part in (overview, status, members, diagnose):
         app.include_router(part.router, dependencies=[Depends(require_info)])

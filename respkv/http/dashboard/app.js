@@ -1,23 +1,29 @@
-// The application shell: page routing, the status badge and the theme toggle.
+// The application shell: login, page routing, the cluster's state on every page, and the theme toggle.
+//
+// A page is a module with a `title`, `enter(main)`, and `update(main)`, which is called every second.
 
-import * as data from "./data.js";
+import { health, hero } from "./cluster/health.js";
+import * as nodes from "./cluster/nodes.js";
+import * as overview from "./cluster/overview.js";
+import * as data from "./data/data.js";
 import * as diagnose from "./diagnose.js";
-import { h } from "./dom.js";
-import { clock, duration } from "./format.js";
-import { live, start, watch } from "./live.js";
-import * as nodes from "./nodes.js";
-import * as overview from "./overview.js";
+import { request } from "./lib/api.js";
+import { draw, h, toast } from "./lib/dom.js";
+import { clock, duration, visible } from "./lib/format.js";
+import { live, start } from "./lib/live.js";
+import { button } from "./lib/parts.js";
+import { showLogin } from "./login.js";
 
-const pages = { overview, nodes, data, diagnose };
+const pages = new Map(Object.entries({ overview, nodes, data, diagnose }));
 const main = document.getElementById("main");
-const state = document.getElementById("state");
 let page = null;
+let isLoggedOut = false;
 
 function show() {
+  if (isLoggedOut) return;
   const name = location.hash.slice(1).split("/")[0] || "overview";
-  const next = pages[name] ?? overview;
+  const next = pages.get(name) ?? overview;
   if (next !== page) {
-    page?.leave?.();
     const isFirst = page === null;
     page = next;
     document.title = `${page.title} · respkv`;
@@ -26,23 +32,40 @@ function show() {
       else link.removeAttribute("aria-current");
     }
     page.enter(main);
-    if (!live.overview && page.update) main.firstChild.append(h("p", { class: "wait" }, "Loading …"));
     scrollTo(0, 0);
     if (!isFirst) main.focus({ preventScroll: true }); // move screen readers to the new page
   }
-  page.follow?.(location.hash.slice(1).split("/").slice(1).join("/"));
-  if (live.overview) page.update?.(main);
+  page.follow?.();
+  update();
+}
+
+function update() {
+  if (isLoggedOut) return;
+  showState();
+  if (live.overview || ![overview, nodes].includes(page)) page.update(main);
+  else draw(main.firstChild, live.error ? hero() : h("p", { class: "wait" }, "Loading …"));
+}
+
+function badgeText(state) {
+  if (state !== "unknown") return state === "ok" ? "healthy" : state;
+  if (live.error?.status === 403) return "no status";
+  return live.at ? `no update for ${duration((Date.now() - live.at) / 1000)}` : "connecting";
 }
 
 function showState() {
-  const words = { ok: "healthy", degraded: "degraded", down: "down" };
-  const age = duration((Date.now() - live.at) / 1000);
-  document.body.classList.toggle("old", live.isOld && live.at > 0);
-  const name = live.isOld ? "" : live.overview.state;
-  const text = !live.isOld ? words[name] : live.at ? `no update for ${age}` : "connecting";
-  state.className = `pill ${name}`;
-  if (state.textContent !== text) state.textContent = text;
-  if (live.overview) document.getElementById("footer").textContent = `Updated ${clock(live.overview.time)}`;
+  const { state, title, text } = health();
+  const badge = document.getElementById("state");
+  badge.className = `pill ${state}`;
+  draw(badge, badgeText(state));
+  document.body.classList.toggle("old", state === "unknown" && live.at > 0);
+  const needsBanner = state !== "ok" && live.overview && page !== overview;
+  draw(document.getElementById("banner"), needsBanner && h("p", { class: `notice ${state}` }, h("a", { href: "#overview" }, title), " ", text));
+  draw(document.getElementById("footer"), live.overview && `Updated ${clock(live.overview.time)}`);
+}
+
+function showUser({ user, can_log_out: canLogOut }) {
+  const logOut = () => request("session", { method: "DELETE" }).then(() => location.reload(), (error) => toast(error.message, "bad"));
+  if (canLogOut) draw(document.getElementById("user"), h("span", { class: "hide-small" }, visible(user)), button("Log out", logOut, { class: "quiet" }));
 }
 
 document.getElementById("theme").onclick = () => {
@@ -62,9 +85,14 @@ document.querySelector(".skip").onclick = (event) => {
   main.focus();
 };
 addEventListener("hashchange", show);
-watch(() => {
-  showState();
-  if (!live.isOld) page.update?.(main);
+addEventListener("unauthorized", () => {
+  if (isLoggedOut) return;
+  isLoggedOut = true;
+  document.body.className = "logged-out";
+  document.querySelector("dialog")?.close();
+  showLogin(main, page !== null);
 });
+
+await request("session").then(showUser, () => {}); // the stream reports every failure other than a 401
 show();
-start();
+if (!isLoggedOut) start(update);

@@ -1,187 +1,184 @@
-// The Diagnose page: command latency, clients and the largest keys.
+// The Diagnose page: slow commands, time per command, clients and the largest keys.
 
-import { asText, request } from "./api.js";
-import { ask, draw, h, s, toast } from "./dom.js";
-import { addressOf, bytes, count, duration, milliseconds, visible } from "./format.js";
-import { live } from "./live.js";
-import { chip, empty } from "./parts.js";
+import { asText, command, request } from "./lib/api.js";
+import { ask, draw, h, s, toast } from "./lib/dom.js";
+import { addressOf, bytes, count, duration, latency, moment, plural, quoted, visible } from "./lib/format.js";
+import { nodeOf } from "./lib/live.js";
+import { button, chip, choice, column, empty, table } from "./lib/parts.js";
 
 export const title = "Diagnose";
 
-const PERIOD_MS = 3000;
+const PERIOD_MS = 2000;
+const CLIENTS_MAX = 200; // rows
+const KEYS_MAX = 50;
 
-let timer = 0;
-let by = "mean_ms"; // sort column of the command table
-let commands = null;
-let clients = null;
-let keys = new Map(); // the largest keys sampled since the page was opened
-let seen = 0;
-let isSampled = false;
-let cursor = ""; // continues the sampling
-let failure = "";
+let page = null;
+let loaded = {}; // by route: {data} or {error}; missing until the first response
+let threshold = null; // slowlog-log-slower-than, if this user may read it
+const order = { slowlog: "time", commands: "total_ms" };
 
 export function enter(main) {
-  const page = h("div", { class: "page" });
+  page = h("div", { class: "page diagnose" });
   main.replaceChildren(page);
-  keys = new Map();
-  seen = 0;
-  cursor = "";
-  isSampled = false;
-  const refresh = async () => {
-    if (!document.hidden) {
-      try {
-        [commands, clients] = await Promise.all([request("diagnose/commands"), request("diagnose/clients")]);
-        failure = "";
-      } catch (error) {
-        failure = error.message;
-      }
-      if (!page.isConnected) return;
-      show(page);
-    }
-    timer = setTimeout(refresh, PERIOD_MS);
-  };
-  show(page);
-  refresh();
-  sample(page);
+  loaded = {};
+  for (const route of ["slowlog", "commands", "clients"]) poll(page, route);
+  sample();
+  command("CONFIG", "GET", "slowlog-log-slower-than").then(([, value]) => (threshold = Number(value)), () => (threshold = null));
 }
 
-export function leave() {
-  clearTimeout(timer);
+// Each card loads on its own: a user may lack one permission, and some commands need a quorum.
+async function poll(own, route) {
+  if (!own.isConnected) return;
+  if (!document.hidden) {
+    loaded[route] = await request(`diagnose/${route}`).then((data) => ({ data }), (error) => ({ error }));
+    update();
+  }
+  if (loaded[route]?.error?.status !== 403) setTimeout(poll, PERIOD_MS, own, route);
 }
 
-function show(page) {
+export function update() {
   draw(
     page,
-    h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", { role: "status" }, failure || "Command latency, clients and the largest keys")),
-    commandCard(page),
-    clientCard(page),
-    keyCard(page),
+    h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", null, "Commands, clients and keys of the reachable nodes")),
+    card("Slow commands", "slowlog", slowCommands),
+    card("Time by command", "commands", commandTimes),
+    card("Largest keys", "keys", largestKeys),
+    card("Clients", "clients", clients),
   );
 }
 
-function table(name, columns, rows) {
-  return h(
-    "div",
-    { class: "scroll", tabindex: "0", role: "region", "aria-label": name },
-    h("table", { class: "wide" }, h("thead", null, h("tr", null, columns)), h("tbody", null, rows)),
-  );
+/** Return a card; `content(data)` returns what goes beside its heading, and then its body. */
+function card(name, route, content) {
+  const { data, error } = loaded[route] ?? {};
+  const retry = route === "keys" && h("div", { class: "row" }, button("Try again", sample));
+  const failure = error && (error.status === 403 ? empty("No permission", error.message) : empty("Unavailable", error.message, retry));
+  const [beside, ...body] = data ? content(data) : [null, failure ?? h("p", { class: "wait" }, "Loading …")];
+  return h("section", { class: `card of-${route}`, "aria-label": name }, h("header", null, h("h2", null, name), beside), body);
 }
 
-const column = (name, kind = "") => h(name ? "th" : "td", { class: kind }, name);
-const nodeOf = (id) => live.nodes.find((node) => node.id === id);
+const sorted = (route, rows) => [...rows].sort((a, b) => b[order[route]] - a[order[route]]);
+
+const sorter = (route, options) =>
+  choice("Order", options, order[route], (field) => {
+    order[route] = field;
+    update();
+  });
 
 function bar(part) {
   return s(
     "svg",
     { class: "bar", viewBox: "0 0 100 6", preserveAspectRatio: "none", "aria-hidden": "true" },
     s("rect", { width: 100, height: 6, rx: 3 }),
-    s("rect", { width: Math.max(1, part * 100), height: 6, rx: 3 }),
+    s("rect", { width: Math.max(1, part * 100 || 0), height: 6, rx: 3 }),
   );
 }
 
-function commandCard(page) {
-  const rows = [...(commands ?? [])].sort((a, b) => b[by] - a[by]);
-  const most = Math.max(...rows.map((row) => row[by]), 1e-9);
-  const choose = (name, text) =>
-    h("button", { type: "button", "aria-pressed": String(by === name), onclick: () => { by = name; show(page); } }, text);
-  return h(
-    "section",
-    { class: "card" },
-    h("header", null, h("h2", null, "Command latency"), h("div", { class: "choice" }, choose("mean_ms", "By mean"), choose("total_ms", "By total"))),
-    commands && !rows.length && empty("No commands yet", "Statistics appear here once clients send commands."),
-    rows.length > 0 &&
-      table(
-        "Commands",
-        [column("Command"), column("Calls", "number"), column("Mean", "number"), column("Total", "number"), column("", "hide-small"), column("Failed", "number hide-small")],
-        rows.slice(0, 50).map((row) =>
-          h(
-            "tr",
-            null,
-            h("td", { class: "mono" }, row.command),
-            h("td", { class: "number" }, count(row.calls)),
-            h("td", { class: "number" }, `${milliseconds(row.mean_ms)} ms`),
-            h("td", { class: "number" }, row.total_ms < 1000 ? `${milliseconds(row.total_ms)} ms` : duration(row.total_ms / 1000)),
-            h("td", { class: "hide-small" }, bar(row[by] / most)),
-            h("td", { class: "number hide-small" }, count(row.failed)),
-          ),
-        ),
-      ),
+const clientName = ({ name, address }) => (name ? `${visible(name)} ${address}` : address);
+
+function slowCommands({ commands, missing_nodes: missing }) {
+  const limit = threshold === null ? "slowlog-log-slower-than" : latency(threshold / 1000);
+  const rule = threshold < 0 ? "SLOWLOG is off. To turn it on, run CONFIG SET slowlog-log-slower-than 10000." : `SLOWLOG records commands that run for ${limit} or longer, not counting fsync and replication.`;
+  const rows = sorted("slowlog", commands).map((row) =>
+    h(
+      "tr",
+      { "data-id": `${row.node}/${row.id}` },
+      h("td", null, h("time", null, moment(row.time))),
+      h("td", { class: "number" }, latency(row.duration_ms)),
+      h("td", { class: "mono" }, asText(row.arguments).map((word) => (/^[^\s"'\\\p{C}]+$/u.test(word) ? word : quoted(word))).join(" ")),
+      h("td", { class: "hide-small" }, chip(nodeOf(row.node))),
+      h("td", { class: "mono hide-small" }, clientName(row) || "(replication)"),
+    ),
   );
+  const columns = [column("Time"), column("Duration", "number"), column("Command"), column("Node", "hide-small"), column("Client", "hide-small")];
+  return [
+    sorter("slowlog", [["time", "Newest"], ["duration_ms", "Slowest"]]),
+    rows.length ? [table("Slow log", columns, rows), h("p", { class: "hint" }, rule)] : empty("No slow commands recorded", rule),
+    missing.length > 0 && h("p", { class: "hint" }, `The log of ${plural(missing.length, "node")} could not be read.`),
+  ];
+}
+
+function commandTimes(commands) {
+  const most = Math.max(...commands.map((row) => row[order.commands]));
+  const rows = sorted("commands", commands).map((row) =>
+    h(
+      "tr",
+      null,
+      h("td", { class: "mono" }, row.command),
+      h("td", { class: "number" }, count(row.calls)),
+      h("td", { class: "number hide-small" }, count(row.failed)),
+      h("td", { class: "number" }, latency(row.mean_ms)),
+      h("td", { class: "number" }, latency(row.total_ms)),
+      h("td", { class: "hide-small" }, bar(row[order.commands] / most)),
+    ),
+  );
+  const columns = [column("Command"), column("Calls", "number"), column("Failed", "number hide-small"), column("Mean", "number"), column("Total", "number"), column("", "hide-small")];
+  return [
+    sorter("commands", [["total_ms", "By total"], ["mean_ms", "By mean"]]),
+    rows.length ? table("Command times", columns, rows) : empty("No commands yet", "Statistics appear here once clients send commands."),
+    h("p", { class: "hint" }, "Execution time since each node started."),
+  ];
 }
 
 async function closeClient(client) {
-  const who = visible(client.name || client.address);
-  if (!(await ask("Close this connection?", `${who}. Most clients reconnect immediately.`, "Close"))) return;
+  const consequence = "The client loses its subscriptions and any open transaction, and does not learn whether its commands in flight were applied. Most clients reconnect at once.";
+  if (!(await ask("Close this connection?", consequence, "Close", clientName(client)))) return;
   try {
     await request(`diagnose/clients/${encodeURIComponent(client.node)}/${client.id}`, { method: "DELETE" });
-    toast(`Closed ${who}`);
+    toast(`Closed ${clientName(client)}`);
   } catch (error) {
     toast(error.message, "bad");
   }
 }
 
-function clientCard() {
-  const rows = clients ?? [];
-  return h(
-    "section",
-    { class: "card" },
-    h("header", null, h("h2", null, "Clients"), h("p", { class: "hint" }, clients && `${count(rows.length)} connected`)),
-    clients && !rows.length && empty("No clients", "Client connections are listed here."),
-    rows.length > 0 &&
-      table(
-        "Connections",
-        [column("Client"), column("Node"), column("Last command", "hide-small"), column("Idle", "number"), column("Age", "number hide-small"), column("")],
-        rows.slice(0, 200).map((client) =>
-          h(
-            "tr",
-            { "data-id": `${client.node}/${client.id}` },
-            h("td", { class: "mono" }, client.name ? `${visible(client.name)} ` : "", client.address),
-            h("td", null, chip(nodeOf(client.node))),
-            h("td", { class: "mono hide-small" }, client.command),
-            h("td", { class: "number" }, duration(client.idle_seconds)),
-            h("td", { class: "number hide-small" }, duration(client.age_seconds)),
-            h("td", { class: "number" }, h("button", { type: "button", class: "quiet", "aria-label": `Close ${client.address}`, onclick: () => closeClient(client) }, "Close")),
-          ),
-        ),
-      ),
+function clients(all) {
+  const rows = all.slice(0, CLIENTS_MAX).map((client) =>
+    h(
+      "tr",
+      { "data-id": `${client.node}/${client.id}` },
+      h("td", { class: "mono" }, clientName(client)),
+      h("td", { class: "hide-small" }, visible(client.user)),
+      h("td", null, chip(nodeOf(client.node))),
+      h("td", { class: "mono hide-small" }, client.command),
+      h("td", { class: "number hide-small" }, duration(client.idle_seconds)),
+      h("td", { class: "number hide-small" }, duration(client.age_seconds)),
+      h("td", { class: "number buttons" }, button("Close", () => closeClient(client), { class: "quiet", "aria-label": `Close ${client.address}` })),
+    ),
   );
+  const columns = [column("Client"), column("User", "hide-small"), column("Node"), column("Last command", "hide-small"), column("Idle", "number hide-small"), column("Age", "number hide-small"), column("")];
+  return [
+    h("p", { class: "hint" }, `${count(all.length)} connected, not counting HTTP`, all.length > CLIENTS_MAX && `; ${CLIENTS_MAX} shown`),
+    rows.length ? table("Connections", columns, rows) : empty("No clients", "Client connections are listed here."),
+  ];
 }
 
-async function sample(page) {
+/** Examine more keys, and keep the largest ones seen since the page was opened. */
+async function sample() {
+  const before = loaded.keys?.data ?? { keys: [], seen: 0, cursor: "" };
   try {
-    const found = await request(`diagnose/keys?cursor=${encodeURIComponent(cursor)}`);
-    for (const row of found.keys) keys.set(asText(row.key), { ...row, key: asText(row.key) });
-    seen += found.seen;
-    cursor = found.cursor;
-    isSampled = true;
-    keys = new Map([...keys].sort(([, a], [, b]) => b.memory_bytes - a.memory_bytes).slice(0, 50));
+    const found = await request(`diagnose/keys?cursor=${encodeURIComponent(before.cursor)}`);
+    const unique = new Map([...before.keys, ...found.keys].map((row) => [asText(row.key), row]));
+    const keys = [...unique.values()].sort((a, b) => b.memory_bytes - a.memory_bytes).slice(0, KEYS_MAX);
+    loaded.keys = { data: { keys, seen: before.seen + found.seen, cursor: found.cursor } };
   } catch (error) {
-    toast(error.message, "bad");
+    loaded.keys = { error };
   }
-  if (page.isConnected) show(page);
+  update();
 }
 
-function keyCard(page) {
-  const rows = [...keys.values()];
-  return h(
-    "section",
-    { class: "card" },
-    h("header", null, h("h2", null, "Largest keys"), h("div", { class: "row" }, h("p", { class: "hint" }, `${count(seen)} sampled`), cursor && h("button", { type: "button", onclick: () => sample(page) }, "Sample more"))),
-    !rows.length && (isSampled ? empty("No keys yet", "The largest keys are listed here.") : h("p", { class: "hint" }, "Sampling …")),
-    rows.length > 0 &&
-      table(
-        "Keys",
-        [column("Key"), column("Type"), column("Memory", "number"), column("", "hide-small")],
-        rows.map((row) =>
-          h(
-            "tr",
-            null,
-            h("td", { class: "mono" }, h("a", { href: addressOf(row.key) }, visible(row.key))),
-            h("td", null, row.type),
-            h("td", { class: "number" }, bytes(row.memory_bytes)),
-            h("td", { class: "hide-small" }, bar(row.memory_bytes / rows[0].memory_bytes)),
-          ),
-        ),
-      ),
+function largestKeys({ keys, seen, cursor }) {
+  const rows = keys.map((row) =>
+    h(
+      "tr",
+      null,
+      h("td", { class: "mono" }, h("a", { href: addressOf(asText(row.key)) }, visible(asText(row.key)))),
+      h("td", null, row.type),
+      h("td", { class: "number" }, bytes(row.memory_bytes)),
+      h("td", { class: "hide-small" }, bar(row.memory_bytes / keys[0].memory_bytes)),
+    ),
   );
+  return [
+    h("div", { class: "buttons" }, cursor && button("Sample more", sample)),
+    rows.length ? table("Sampled keys", [column("Key"), column("Type"), column("Size", "number"), column("", "hide-small")], rows) : empty("No keys found", "The largest keys that you may read are listed here."),
+    h("p", { class: "hint" }, `${plural(seen, "key")} examined.`, cursor && " Larger keys may exist outside this sample."),
+  ];
 }

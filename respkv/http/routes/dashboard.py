@@ -2,8 +2,10 @@
 
 import gzip
 import hashlib
+from collections.abc import Iterator
 from functools import cache
 from importlib import resources
+from importlib.resources.abc import Traversable
 from typing import Final
 
 from fastapi import APIRouter, Request
@@ -41,14 +43,17 @@ class StaticFile:
 
 @cache
 def static_files() -> dict[str, StaticFile]:
-    """Return every file of the dashboard by its name."""
-    folder = resources.files("respkv.http") / "dashboard"
-    found = {}
+    """Return every file of the dashboard by its relative path."""
+    return dict(_files_in(resources.files("respkv.http") / "dashboard", ""))
+
+
+def _files_in(folder: Traversable, prefix: str) -> Iterator[tuple[str, StaticFile]]:
     for file in folder.iterdir():
         suffix = "." + file.name.rpartition(".")[2]
-        if suffix in TYPES:
-            found[file.name] = StaticFile(suffix, file.read_bytes())
-    return found
+        if file.is_dir():
+            yield from _files_in(file, f"{prefix}{file.name}/")
+        elif suffix in TYPES:
+            yield prefix + file.name, StaticFile(suffix, file.read_bytes())
 
 
 @router.get("/")
@@ -57,7 +62,7 @@ async def dashboard(request: Request) -> Response:
     return _answer(request, "index.html")
 
 
-@router.get("/dashboard/{name}")
+@router.get("/dashboard/{name:path}")
 async def dashboard_file(request: Request, name: str) -> Response:
     """Serve a script, style sheet or icon of the dashboard."""
     return _answer(request, name)

@@ -1,26 +1,29 @@
-"""`/diagnose`: command statistics, clients and the largest keys, across all reachable nodes."""
+"""`/diagnose`: slow commands, command statistics, clients and large keys of all reachable nodes."""
 
 import asyncio
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
+from redis.exceptions import ResponseError
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-from respkv.cluster.client_ids import may_have_issued
+from respkv.cluster.client_ids import HTTP_CLIENT_NAME, may_have_issued
 from respkv.cluster.info_parser import parse_info, parse_info_value
-from respkv.http.backend.client import CLIENT_NAME, NODE_ERRORS, Nodes
-from respkv.http.backend.collector import MONITORING_COMMANDS
-from respkv.http.backend.overview import NodeRow
+from respkv.http.backend.client import NODE_ERRORS
+from respkv.http.backend.key_details import Key, key_details
 from respkv.http.codec.values import text_or_base64
+from respkv.http.overview.activity import MONITORING_COMMANDS
+from respkv.http.overview.model import NodeRow
 from respkv.http.problems import Problem, unavailable
+from respkv.http.routes.common import nodes_of, problems
 
 REPLY_TIMEOUT_SECONDS: Final = 3.0  # a slower node is left out
 SAMPLE: Final = 200  # keys sampled per node and request
 SCANS: Final = 8
-CONCURRENCY: Final = 8  # requests in flight per node
+SLOW_COMMANDS_MAX: Final = 128  # per node, and in total
 KEYS_MAX: Final = 50  # keys returned
 
-router = APIRouter(prefix="/diagnose", tags=["diagnose"])
+router = APIRouter(prefix="/diagnose", tags=["diagnose"], responses=problems(503))
 
 
 class CommandRow(TypedDict):
@@ -33,12 +36,32 @@ class CommandRow(TypedDict):
     total_ms: float
 
 
+class SlowCommand(TypedDict):
+    """An entry of a node's SLOWLOG. The duration excludes waiting for fsync and replication."""
+
+    node: str
+    id: int
+    time: int  # Unix seconds
+    duration_ms: float
+    arguments: list[Key]
+    address: str  # empty if the node applied the write of another node's client
+    name: str
+
+
+class SlowLog(TypedDict):
+    """Slow commands, newest first, and the IDs of the nodes whose log could not be read."""
+
+    commands: list[SlowCommand]
+    missing_nodes: list[str]
+
+
 class ClientRow(TypedDict):
     """A client connection; `node` is the ID of the node it is connected to."""
 
     node: str
     id: int
     name: str
+    user: str
     address: str
     command: str  # the most recent one
     idle_seconds: int
@@ -48,7 +71,7 @@ class ClientRow(TypedDict):
 class KeyRow(TypedDict):
     """A key and its memory usage; a binary key is given as `{"base64": ...}`."""
 
-    key: str | dict[str, str]
+    key: Key
     type: str
     memory_bytes: int
 
@@ -59,6 +82,32 @@ class Sample(TypedDict):
     seen: int
     keys: list[KeyRow]
     cursor: str
+
+
+@router.get("/slowlog")
+async def slowlog(request: Request) -> SlowLog:
+    """Return the newest 128 entries of the nodes' SLOWLOG."""
+    logs = await _ask_all(request, "SLOWLOG", "GET", SLOW_COMMANDS_MAX)
+    rows = [
+        SlowCommand(
+            node=node["id"],
+            id=number,
+            time=time,
+            duration_ms=usec / 1000,
+            arguments=[text_or_base64(argument) for argument in argv],
+            address="" if address == b"?:0" else address.decode(errors="replace"),
+            name=name.decode(errors="replace"),
+        )
+        for node, entries in logs
+        for number, time, usec, argv, address, name, *_ in entries
+    ]
+    rows.sort(key=lambda row: -row["time"])
+    answered = {node["id"] for node, _ in logs}
+    members = (await request.app.state.collector.latest())["nodes"]
+    return SlowLog(
+        commands=rows[:SLOW_COMMANDS_MAX],
+        missing_nodes=[node["id"] for node in members if node["id"] not in answered],
+    )
 
 
 @router.get("/commands")
@@ -95,12 +144,15 @@ async def clients(request: Request) -> list[ClientRow]:
     for node, listed in await _ask_all(request, "CLIENT", "LIST"):
         for line in listed.decode(errors="replace").splitlines():
             fields = dict(field.partition("=")[::2] for field in line.split(" "))
-            if fields["name"] != CLIENT_NAME and may_have_issued(int(fields["id"]), node["id"]):
+            if fields["name"] != HTTP_CLIENT_NAME and may_have_issued(
+                int(fields["id"]), node["id"]
+            ):
                 rows.append(
                     ClientRow(
                         node=node["id"],
                         id=int(fields["id"]),
                         name=fields["name"],
+                        user=fields["user"],
                         address=fields["addr"],
                         command=fields["cmd"].replace("|", " ").upper(),
                         idle_seconds=int(fields["idle"]),
@@ -115,11 +167,12 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
     """Close a client connection, given the node ID and the client ID."""
     for row in await _nodes_up(request):
         if row["id"] == node:
-            nodes: Nodes = request.scope["user"]
             try:
-                closed = await nodes.ask_node(
+                closed = await nodes_of(request).ask_node(
                     row["host"], row["port"], "CLIENT", "KILL", "ID", client
                 )
+            except ResponseError:
+                raise
             except NODE_ERRORS as error:
                 raise unavailable(str(error)) from None
             if closed:
@@ -131,9 +184,11 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
 @router.get("/keys")
 async def keys(request: Request, cursor: str = "") -> Sample:
     """Sample about 200 keys per node and return the largest. Pass `cursor` to continue."""
-    nodes = {row["id"]: row for row in await _nodes_up(request)}
+    nodes = {row["id"]: row for row in await _nodes_up(request) if row["leads"]}
+    if not nodes:
+        raise unavailable("No partition has a reachable leader")
     begins = dict(part.partition(":")[::2] for part in cursor.split(",") if part)
-    if not all(at.isdecimal() for at in begins.values()):
+    if not all(at.isascii() and at.isdecimal() and len(at) < 20 for at in begins.values()):
         raise Problem(400, "cursor: omit it, or pass the cursor of the previous response")
     found = await asyncio.gather(
         *(
@@ -153,23 +208,16 @@ async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, li
     for _ in range(SCANS):  # each SCAN stops at the end of a partition
         reply = await _ask(request, node, "SCAN", begin, "COUNT", SAMPLE)
         if reply is None:
-            return "", []
+            raise unavailable(f"{node['host']}:{node['port']} did not answer SCAN")
         begin = reply[0].decode()
         names += reply[1]
         if begin == "0" or len(names) >= SAMPLE:
             break
-    rows: list[KeyRow] = []
-    left = iter(names)
-
-    async def measure() -> None:
-        for name in left:
-            kind = await _ask(request, node, "TYPE", name)
-            size = await _ask(request, node, "MEMORY", "USAGE", name)
-            if kind and size:  # otherwise the key was just deleted
-                key = text_or_base64(name)
-                rows.append(KeyRow(key=key, type=kind.decode(), memory_bytes=size))
-
-    await asyncio.gather(*(measure() for _ in range(CONCURRENCY)))
+    rows = [
+        KeyRow(key=row["key"], type=row["type"], memory_bytes=row["memory_bytes"])
+        for row in await key_details(nodes_of(request), names)
+        if row["type"] and row["memory_bytes"]  # otherwise just deleted, or not this user's
+    ]
     return "" if begin == "0" else f"{node['id']}:{begin}", rows
 
 
@@ -180,7 +228,7 @@ async def _nodes_up(request: Request) -> list[NodeRow]:
 
 async def _ask(request: Request, node: NodeRow, *argv: bytes | str | int) -> Any:
     """Return a node's reply, or None on an error or timeout."""
-    nodes: Nodes = request.scope["user"]
+    nodes = nodes_of(request)
     return await nodes.try_node(REPLY_TIMEOUT_SECONDS, node["host"], node["port"], *argv)
 
 
@@ -194,5 +242,5 @@ async def _ask_all(request: Request, *argv: bytes | str | int) -> list[tuple[Nod
     replies = await asyncio.gather(*(_ask(request, row, *argv) for row in rows))
     answered = [(row, reply) for row, reply in zip(rows, replies, strict=True) if reply is not None]
     if not answered:
-        raise unavailable("No node is reachable")
+        raise unavailable(f"No node answered {argv[0]!s}" if rows else "No node is reachable")
     return answered

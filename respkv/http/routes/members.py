@@ -22,8 +22,8 @@ from respkv.admin.replace import OperationTimeout, replacement_progress, submit_
 from respkv.admin.target import Target
 from respkv.cluster.topology import LEAVING, METADATA
 from respkv.http.backend.client import NODE_ERRORS, Nodes
-from respkv.http.backend.collector import Collector
 from respkv.http.backend.connection import DEFAULT_USER
+from respkv.http.overview.collector import Collector
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import JSON, nodes_of, problems
 

@@ -8,8 +8,8 @@ from fastapi import APIRouter, Request
 from respkv.cluster.info_parser import parse_info
 from respkv.cluster.ring import RingNode, point_of, tokens_of
 from respkv.http.backend.client import NODE_ERRORS
-from respkv.http.backend.collector import Collector
-from respkv.http.backend.overview import NodeRow, Overview
+from respkv.http.overview.collector import Collector
+from respkv.http.overview.model import NodeRow, Overview
 from respkv.http.problems import Problem
 from respkv.http.routes.common import nodes_of, problems, rest_of_path
 from respkv.keyspace.slots import slot_of

@@ -1,11 +1,30 @@
 // The command console: input and replies in the syntax of redis-cli.
 
-import { command } from "./api.js";
-import { ask, h } from "./dom.js";
-import { escape, unescape } from "./format.js";
+import { command } from "../lib/api.js";
+import { ask, h } from "../lib/dom.js";
+import { quoted, unescape } from "../lib/format.js";
 
 const LINES_MAX = 200;
-const NEEDS_CONFIRMATION = /^(flushall|flushdb|shutdown|debug|config (set|rewrite)|script flush|cluster (reset|failover)|respkv\.)/i;
+// Commands that need confirmation, with their consequence.
+const DANGEROUS = [
+  [/^flushall /, "Every key in every database is deleted, on all nodes. Only a backup can bring them back."],
+  [/^flushdb /, "Every key in database 0 is deleted, on all nodes. Only a backup can bring them back."],
+  [/^swapdb /, "All clients of each database immediately see the keys of the other."],
+  [/^keys /, "All matching keys are sent at once, which can overload the nodes and this page. The filter above is safe."],
+  [/^shutdown /, "The node stops and disconnects its clients. Keys are unavailable unless other nodes keep a quorum."],
+  [/^debug /, "DEBUG can block or crash the node, and can change its data."],
+  [/^config set /, "The change takes effect at once, for a shared option on all nodes. A new password or memory limit can lock out clients or evict keys."],
+  [/^config rewrite /, "The node's configuration file is overwritten with its current settings."],
+  [/^(config resetstat|slowlog reset) /, "The node's recorded statistics are deleted, and cannot be restored."],
+  [/^script flush /, "All cached scripts are deleted. EVALSHA fails until clients load them again."],
+  [/^function (flush|delete|restore) /, "Function libraries are deleted or replaced on all nodes. Calls of a deleted function fail."],
+  [/^acl (setuser|deluser|load) /, "Permissions change at once on all nodes. This can disconnect or lock out clients, including you."],
+  [/^client kill /, "The matching clients are disconnected, and do not learn the outcome of their commands in flight."],
+  [/^client pause /, "Clients' commands wait until the pause ends, including those of this dashboard."],
+  [/^xgroup (destroy|delconsumer) /, "Its pending entries are forgotten, so they are never delivered again."],
+  [/^(cluster )?failover /, "Leadership moves to another node. Commands wait until it has taken over."],
+  [/^(replicaof |slaveof |cluster reset |respkv\.)/, "This can change the cluster's members or data, without the checks of the respkv command line."],
+];
 
 const typed = []; // command history, preserved across page switches
 const docs = new Map();
@@ -28,7 +47,7 @@ export function words(line) {
 export function reply(value, indent = "") {
   if (value === null) return "(nil)";
   if (typeof value === "number" || typeof value === "bigint") return `(integer) ${value}`;
-  if (!Array.isArray(value)) return `"${escape(String(value)).replaceAll('"', '\\"')}"`;
+  if (!Array.isArray(value)) return quoted(String(value));
   if (!value.length) return "(empty array)";
   const width = String(value.length).length;
   return value
@@ -73,7 +92,8 @@ export function makeConsole(onChange) {
     if (!line) return;
     const argv = words(line);
     if (!argv) return print(h("pre", { class: "bad" }, "Unbalanced quotes, or no space after a closing quote"));
-    if (NEEDS_CONFIRMATION.test(argv.join(" ")) && !(await ask("Run this administrative command?", line, "Run"))) return input.focus();
+    const [, consequence] = DANGEROUS.find(([pattern]) => pattern.test(`${argv.join(" ").toLowerCase()} `)) ?? [];
+    if (consequence && !(await ask(`Run ${argv[0].toUpperCase()}?`, consequence, "Run", line))) return input.focus();
     typed.push(line);
     at = typed.length;
     input.value = "";

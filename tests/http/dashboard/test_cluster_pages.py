@@ -1,27 +1,33 @@
-"""The dashboard in Chromium."""
+"""The dashboard of a dev-cluster in Chromium."""
 
 import json
 import re
-import shutil
 import time
 from urllib.parse import quote
 
 import pytest
 import redis
-from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
+from playwright.sync_api import expect
 
 from tests.harness.dev_cluster import DevCluster
 from tests.harness.local_cluster import LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.http.dashboard.browser import (
+    HTML,
+    PAGES,
+    assert_well_formed,
+    dashboard,
+    figure,
+    open_page,
+    region,
+    run,
+)
+from tests.http.dashboard.tour import HEADLINES, add_sample_data, visit_pages
 
 pytestmark = pytest.mark.ecosystem
 
-PAGES = ("Overview", "Nodes", "Data", "Diagnose")
-HTML = "<img src=x onerror=window.hacked=1>"
 # Whatever the tab key should stop at.
 REACHABLE = "a[href], button, input, select, textarea, [tabindex='0']"
-
-expect.set_options(timeout=WAIT_TIMEOUT_SECONDS * 1000)
 
 
 @pytest.fixture(scope="module")
@@ -37,53 +43,19 @@ def client(cluster):
         yield client
 
 
-@pytest.fixture(scope="module")
-def browser():
-    with sync_playwright() as playwright:
-        path = shutil.which("chromium")
-        assert path, "apt-get install chromium"
-        browser = playwright.chromium.launch(executable_path=path, args=["--no-sandbox"])
-        yield browser
-        browser.close()
-
-
 @pytest.fixture
-def page(cluster, browser: Browser):
-    """The dashboard; no page may write an error to the browser's console."""
-    page = browser.new_page()
-    page.set_default_timeout(WAIT_TIMEOUT_SECONDS * 1000)
-    errors = []
-    page.on("pageerror", lambda error: errors.append(str(error)))
-
-    def note(message: ConsoleMessage) -> None:
-        is_refusal = message.location["url"].endswith("/command")  # of a mistyped command
-        if message.type == "error" and not is_refusal:
-            errors.append(message.text)
-
-    page.on("console", note)
-    page.goto(cluster.lines[-1].removeprefix("dashboard: "))
-    expect(page.get_by_role("status").first).to_have_text("healthy")
-    yield page
-    page.close()
-    assert errors == []
+def page(cluster, browser):
+    with dashboard(browser, cluster.lines[-1].removeprefix("dashboard: ")) as page:
+        expect(page.get_by_role("status").first).to_have_text("healthy")
+        yield page
 
 
-def open_page(page: Page, name: str) -> None:
-    page.get_by_role("link", name=name, exact=True).click()
-    expect(page).to_have_title(f"{name} · respkv")
-
-
-def run(page: Page, line: str) -> None:
-    page.get_by_label("Command").fill(line)
-    page.keyboard.press("Enter")
-
-
-def test_every_page_opens_and_fits_a_phone(page):
+def test_every_page_opens_and_fits_a_phone(page, client):
+    add_sample_data(client)
     page.set_viewport_size({"width": 390, "height": 800})
-    for name in PAGES:
-        open_page(page, name)
-        expect(page.get_by_role("heading", level=1)).to_be_visible()
-        assert page.evaluate("document.documentElement.scrollWidth") == 390, name
+    for _ in visit_pages(page, "healthy"):
+        assert_well_formed(page)
+    client.delete(*[key for key in client.scan_iter(count=1000) if b"dev-writer" not in key])
 
 
 def test_the_overview_shows_the_age_of_the_backup(page, cluster):
@@ -151,7 +123,7 @@ def test_keys_values_and_names_stay_text_and_bytes_survive_an_edit(page, client)
     client.hset("a hash", HTML, HTML)
     client.rpush("queue", HTML)
     with redis.Redis(port=client.get_node_from_key(key).port) as named:
-        named.client_setname(HTML.replace(" ", "/"))
+        named.client_setname(HTML)
         open_page(page, "Data")
         page.get_by_label("Filter keys").fill("<img")
         page.get_by_role("link", name=HTML).click()
@@ -167,27 +139,23 @@ def test_keys_values_and_names_stay_text_and_bytes_survive_an_edit(page, client)
         run(page, f"ECHO {json.dumps(HTML)}")
         expect(page.get_by_role("log")).to_contain_text(f'"{HTML}"')
         open_page(page, "Diagnose")
-        expect(page.get_by_role("cell", name=HTML.replace(" ", "/"))).to_be_visible()
+        expect(region(page, "Clients").get_by_role("cell", name=HTML)).to_be_visible()
         expect(page.get_by_role("link", name=HTML)).to_be_visible()
-    assert page.evaluate("[window.hacked, document.images.length]") == [None, 0]
 
 
-def test_the_writers_keys_are_listed_when_searched_for(page, client):
-    client.set("greeting", "hello")
-    client.set("respkv:dev-writer:1:1", "7")
-    open_page(page, "Data")
-    expect(page.get_by_role("link", name="greeting")).to_be_visible()
-    expect(page.get_by_role("link", name="respkv:dev-writer")).to_have_count(0)
-    page.get_by_label("Filter keys").fill("respkv:")
-    expect(page.get_by_role("link", name="respkv:dev-writer:1:1")).to_be_visible()
-
-
-def test_a_killed_node_is_seen_live_and_nothing_is_lost(page, cluster):
+def test_a_failover_and_an_outage_are_seen_live_and_nothing_is_lost(page, cluster):
     state = page.get_by_role("status").first
     page.get_by_role("button", name=f"Kill :{cluster.ports[2]}").click()
     expect(state).to_have_text("degraded")
     expect(page.get_by_role("heading", name="Degraded: 1 of 3 nodes down")).to_be_visible()
-    page.get_by_role("button", name=f"Start :{cluster.ports[2]}").click()
+    expect(page.locator(".plot .election").first).to_be_attached()
+    page.get_by_role("button", name=f"Kill :{cluster.ports[1]}").click()
+    expect(page.get_by_role("dialog")).to_contain_text("neither read nor written")
+    page.get_by_role("dialog").get_by_role("button", name="Kill").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text(HEADLINES["no-quorum"])
+    expect(figure(page, "Keys")).to_have_text("Unknown")
+    for port in cluster.ports[1:]:
+        page.get_by_role("button", name=f"Start :{port}").click()
     expect(state).to_have_text("healthy")
     expect(page.locator(".lost")).to_have_text("Lost0")
 

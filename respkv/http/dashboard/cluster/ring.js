@@ -1,6 +1,6 @@
 // The consistent hash ring: each thin line is a virtual node, and each dot a partition.
 
-import { s } from "./dom.js";
+import { s } from "../lib/dom.js";
 
 const MIDDLE = 180;
 const OUTER = 168;

@@ -1,15 +1,15 @@
 // Membership on the Nodes page: joining nodes, drain and remove, replica moves, replication factor.
 
-import { post, request } from "./api.js";
-import { ask, h, toast } from "./dom.js";
-import { bytes, plural } from "./format.js";
-import { live } from "./live.js";
-import { chip } from "./parts.js";
+import { post, request } from "../lib/api.js";
+import { ask, h, toast } from "../lib/dom.js";
+import { bytes, plural } from "../lib/format.js";
+import { live, nodeOf } from "../lib/live.js";
+import { chip } from "../lib/parts.js";
 
 const PERIOD_MS = 900; // the page is redrawn every second
 
 let members = null; // the latest response of /cluster/nodes
-let asked = 0;
+let asked = 0; // Infinity while a request is in flight, and after a denial
 let total = 0; // peak number of moving partitions, for the progress bar
 
 function setMembers(response) {
@@ -20,13 +20,15 @@ function setMembers(response) {
 /** Fetch the member list, at most once per period, and then call `changed`. */
 export async function askMembers(changed) {
   if (!live.overview.can_grow || Date.now() - asked < PERIOD_MS) return;
-  asked = Date.now();
+  asked = Infinity;
   try {
     setMembers(await request("cluster/nodes"));
-    changed();
-  } catch {
-    // Keep the previous member list.
+  } catch (error) {
+    members = null; // a dialog must not state consequences from an outdated list
+    if (error.status === 403) return;
   }
+  asked = Date.now();
+  changed();
 }
 
 async function submit(path, options) {
@@ -75,7 +77,7 @@ async function remove(node, member) {
 
 export function memberButtons(node) {
   const member = memberOf(node);
-  if (!member) return null;
+  if (!member || live.nodes.length === 1) return null;
   const button = (text, onclick) =>
     h("button", { type: "button", "data-id": text, "aria-label": `${text} ${node.name}`, onclick }, text);
   const reactivate = () => submit(`cluster/nodes/${node.id}`, send("PATCH", { duty: "holding" }));
@@ -125,7 +127,7 @@ async function stop() {
 
 function names(ids) {
   return ids.map((id) => {
-    const node = live.nodes.find((other) => other.id === id);
+    const node = nodeOf(id);
     return node ? chip(node) : members.members.find((member) => member.id === id)?.address;
   });
 }
@@ -165,7 +167,8 @@ function tolerance(replicas) {
 }
 
 async function setCopies(copies) {
-  if (await ask(`Set the replication factor to ${copies}?`, tolerance(copies), "Change"))
+  const effect = copies < members.copies ? "One replica of every partition is deleted." : "Every partition is copied to one more node, which needs the memory and disk for it.";
+  if (await ask(`Set the replication factor to ${copies}?`, `${effect} ${tolerance(copies)}`, "Change"))
     await submit("cluster/copies", send("PUT", { copies }));
 }
 
@@ -194,7 +197,7 @@ export function copiesCard() {
       "p",
       null,
       h("b", null, `Replication factor: ${copies}.`),
-      h("span", { class: "hint" }, ` ${tolerance(copies)}`),
+      h("span", { class: "hint" }, areUp ? ` ${tolerance(copies)}` : " The replicas on unreachable nodes give no protection until they return."),
     ),
     h(
       "div",

@@ -3,9 +3,10 @@
 // The displayed value may be stale when the user saves. Edits are therefore compare-and-set: they
 // carry the old value, and are refused if it has changed.
 
-import { command } from "./api.js";
-import { ask, h, toast } from "./dom.js";
-import { bytes, duration, escape, plural, unescape, visible } from "./format.js";
+import { command, pairs } from "../lib/api.js";
+import { ask, h, toast } from "../lib/dom.js";
+import { bytes, duration, escape, plural, unescape, visible } from "../lib/format.js";
+import { consumerGroups } from "./streams.js";
 
 const PAGE = 100; // members per request
 const TEXT_BYTES_MAX = 256 * 1024; // longer strings are read-only
@@ -14,12 +15,13 @@ const SAVE_STRING = `if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2], 'KEEPTTL') return 1`;
 const SAVE_FIELD = `if redis.call('HGET', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) return 1`;
+const SAVE_SCORE = `if redis.call('ZSCORE', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
+redis.call('ZADD', KEYS[1], ARGV[3], ARGV[1]) return 1`;
 const SAVE_ITEM = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
 redis.call('LSET', KEYS[1], ARGV[1], ARGV[3]) return 1`;
 const REMOVE_ITEM = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
 redis.call('LSET', KEYS[1], ARGV[1], ARGV[3]) return redis.call('LREM', KEYS[1], 1, ARGV[3])`;
 
-const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[name, flat[index + 1]]]));
 const unique = () => `removed ${[...crypto.getRandomValues(new Uint32Array(4))].join(" ")}`;
 
 // A row is [name, value]. `read` returns the rows and the next position, which is null at the end.
@@ -67,7 +69,7 @@ const KINDS = {
       const rows = pairs(await command("ZRANGE", key, first, first + PAGE - 1, "WITHSCORES"));
       return [rows, rows.length < PAGE ? null : first + PAGE];
     },
-    save: async (key, [member], score) => (await command("ZADD", key, "XX", score, member)) ?? 1,
+    save: (key, [member, old], score) => command("EVAL", SAVE_SCORE, 1, key, member, old, score),
     remove: (key, [member]) => command("ZREM", key, member),
     add: (key, member, score) => command("ZADD", key, score, member),
     inputs: ["Member", "Score"],
@@ -103,9 +105,13 @@ function fill(pane, ...children) {
   (same.find((element) => nameOf(element) === nameOf(focused)) ?? pane.querySelector("h2"))?.focus();
 }
 
-/** Show `key` in `pane`; `onGone` is called once it is deleted. */
-export async function showValue(pane, key, onGone) {
-  const again = () => showValue(pane, key, onGone);
+/** Show `key` in `pane`; `onChange` is called after an edit, and `onGone` once the key is deleted. */
+export async function showValue(pane, key, { onChange, onGone }) {
+  const again = () => {
+    onChange();
+    return showValue(pane, key, { onChange, onGone });
+  };
+  if (pane.dataset.key !== key) fill(pane, heading(key), h("p", { class: "wait" }, "Loading …"));
   pane.dataset.key = key;
   const isShown = () => pane.dataset.key === key && pane.isConnected;
   try {
@@ -117,11 +123,13 @@ export async function showValue(pane, key, onGone) {
     }
     const [ttl, memory, size] = await Promise.all([
       command("PTTL", key),
-      command("MEMORY", "USAGE", key),
+      command("MEMORY", "USAGE", key).catch(() => null), // the user may lack this permission alone
       command(KINDS[kind]?.size ?? "STRLEN", key),
     ]);
     const body = kind === "string" ? await text(key, size, again) : await members(KINDS[kind], key, again);
+    if (kind === "stream") body.unshift(await consumerGroups(key), h("h3", null, "Entries, newest first"));
     if (!isShown()) return;
+    const content = kind === "string" ? bytes(size) : plural(size, KINDS[kind].member);
     fill(
       pane,
       heading(
@@ -130,15 +138,15 @@ export async function showValue(pane, key, onGone) {
           "div",
           { class: "row" },
           h("button", { type: "button", class: "quiet", onclick: again }, "Reload"),
-          h("button", { type: "button", class: "danger", onclick: () => remove(key, onGone) }, "Delete"),
+          h("button", { type: "button", class: "danger", onclick: () => remove(key, kind, content, onGone) }, "Delete"),
         ),
       ),
       h(
         "div",
         { class: "meta" },
         h("span", { class: "kind" }, kind),
-        h("span", null, kind === "string" ? bytes(size) : plural(size, KINDS[kind].member)),
-        h("span", null, bytes(memory ?? 0), " of memory"),
+        h("span", null, content),
+        memory !== null && h("span", null, bytes(memory), " of memory"),
         expiry(key, ttl, again),
       ),
       ...body,
@@ -163,23 +171,26 @@ async function change(action, again) {
   }
 }
 
-async function remove(key, onGone) {
-  if (!(await ask("Delete this key?", visible(key), "Delete"))) return;
+async function remove(key, kind, content, onGone) {
+  const consequence = `This ${kind} of ${content} is deleted from every replica${kind === "stream" ? ", with its consumer groups" : ""}. Only a backup can bring it back.`;
+  if (!(await ask("Delete this key?", consequence, "Delete", visible(key)))) return;
   await change(() => command("DEL", key), onGone);
 }
 
 function expiry(key, ttl, again) {
   const input = h("input", { "aria-label": "Time to live in seconds", placeholder: "seconds", inputmode: "numeric", required: true, pattern: "[0-9]+" });
-  const submit = (event) => {
+  const submit = async (event) => {
     event.preventDefault();
-    change(() => command("EXPIRE", key, input.value), again);
+    const seconds = Number(input.value);
+    const consequence = `The key and its value are deleted ${seconds ? `in ${duration(seconds)}` : "immediately"}.`;
+    if (await ask("Let this key expire?", consequence, "Set TTL", visible(key))) change(() => command("EXPIRE", key, input.value), again);
   };
   return h(
     "form",
     { class: "row", onsubmit: submit },
-    h("span", null, ttl < 0 ? "never expires" : `expires in ${duration(ttl / 1000)}`),
+    h("span", null, ttl < 0 ? "never expires" : `expires in ${duration(Number(ttl) / 1000)}`),
     input,
-    h("button", null, "Set"),
+    h("button", null, "Set TTL"),
     ttl >= 0 && h("button", { type: "button", onclick: () => change(() => command("PERSIST", key), again) }, "Persist"),
   );
 }
@@ -273,7 +284,12 @@ async function members(kind, key, again) {
 
 function member(kind, key, row, again) {
   const [name, value] = row;
-  const drop = h("button", { type: "button", class: "quiet", "aria-label": `Remove ${visible(name)}`, onclick: () => change(() => kind.remove(key, row), again) }, "Remove");
+  const confirmRemoval = async () => {
+    const further = kind === KINDS.stream ? "Consumers that have not read it never will." : "Removing the last one deletes the key.";
+    const subject = visible(kind === KINDS.list ? value : name);
+    if (await ask(`Remove this ${kind.member}?`, `It is deleted permanently. ${further}`, "Remove", subject)) change(() => kind.remove(key, row), again);
+  };
+  const drop = h("button", { type: "button", class: "quiet", "aria-label": `Remove ${visible(name)}`, onclick: confirmRemoval }, "Remove");
   if (!kind.save) {
     const shown = Array.isArray(value) && value.map(([field, content]) => `${visible(field)}: ${visible(content)}`).join("\n");
     return h("tr", null, h("td", null, h("pre", null, visible(name))), shown && h("td", null, h("pre", null, shown)), h("td", { class: "acts" }, drop));
@@ -283,7 +299,9 @@ function member(kind, key, row, again) {
   const store = () => change(() => kind.save(key, row, input.read()), again);
   save.onclick = store;
   input.element.oninput = () => (save.hidden = !input.isChanged());
-  input.element.onkeydown = (event) => event.key === "Enter" && input.isChanged() && store();
+  input.element.onkeydown = (event) => {
+    if (event.key === "Enter" && input.isChanged()) store();
+  };
   const isIndex = typeof name === "number";
   return h(
     "tr",

@@ -28,7 +28,7 @@ export function s(tag, attributes, ...children) {
   return make(document.createElementNS(SVG, tag), attributes, children);
 }
 
-const HANDLERS = ["onclick", "onsubmit", "onkeydown", "oninput", "onchange"];
+const HANDLERS = ["onclick", "onsubmit", "onkeydown", "oninput", "onchange", "onblur", "onpointermove", "onpointerdown", "onpointerleave"];
 
 const idOf = (element) => element?.dataset?.id ?? "";
 
@@ -67,21 +67,22 @@ function match(now, next) {
   return draw(now, ...next.childNodes);
 }
 
-/** Show a confirmation dialog; resolves to true if the user confirms. */
-export function ask(title, text, action) {
+/** Ask before an action on `subject`, and state its consequence; resolves to true if the user confirms. */
+export function ask(title, consequence, action, subject) {
   return new Promise((resolve) => {
     const dialog = h(
       "dialog",
-      { "aria-labelledby": "ask-title" },
+      { "aria-labelledby": "ask-title", "aria-describedby": "ask-text" },
       h(
         "form",
         { method: "dialog" },
         h("h2", { id: "ask-title" }, title),
-        h("p", null, text),
+        subject && h("pre", { class: "mono" }, subject),
+        h("p", { id: "ask-text" }, consequence),
         h(
           "div",
           { class: "row end" },
-          h("button", { value: "no", class: "quiet" }, "Cancel"),
+          h("button", { value: "no", class: "quiet", autofocus: true }, "Cancel"),
           h("button", { value: "yes", class: "danger" }, action),
         ),
       ),

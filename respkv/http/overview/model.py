@@ -1,19 +1,10 @@
-"""The cluster overview: its data model and routes.
+"""The data model of the cluster overview and of its history."""
 
-`GET /overview` returns it as JSON, and `GET /events` streams it once a second.
-"""
+from typing import Final
 
-import asyncio
-import json
-import time
-from collections.abc import AsyncIterator
-from typing import Any
-
-from fastapi import APIRouter, Request
-from fastapi.responses import StreamingResponse
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-router = APIRouter(tags=["cluster"])
+HISTORY_SECONDS: Final = 3600
 
 
 class NodeRow(TypedDict):
@@ -27,8 +18,12 @@ class NodeRow(TypedDict):
     copies: int  # replicas hosted
     keys: int
     memory_bytes: int
+    memory_limit_bytes: int  # `maxmemory`; 0 without a limit
+    process_memory_bytes: int
     log_bytes: int
-    clients: int
+    clients: int  # without the connections of HTTP processes
+    clock_offset_ms: float | None  # from the median of the nodes; null with nothing to compare
+    clock_error_ms: float | None  # the offset is within this much of the true one
     calls_per_second: float
     uptime_seconds: int
     version: str
@@ -82,7 +77,7 @@ class Overview(TypedDict):
     is_cluster: bool
     can_grow: bool  # other nodes can join: see `/cluster/nodes`
     is_dev: bool  # a dev-cluster, whose nodes can be killed: see `/dev`
-    keys: int
+    keys: int  # of the partitions that have a leader
     clients: int
     memory_bytes: int
     reads_per_second: float
@@ -94,32 +89,33 @@ class Overview(TypedDict):
     events: list[Event]  # the latest 100, newest last
 
 
-@router.get("/overview")
-async def overview(request: Request) -> Overview:
-    """Return the current cluster overview. Rates are averaged since the previous poll."""
-    latest: Overview = await request.app.state.collector.latest()
-    return latest
+class NodePoint(TypedDict):
+    """One node during an interval. A value is null if there was nothing to measure."""
+
+    calls_per_second: float | None
+    fsync_ms: float | None  # mean
+    lag_entries: int | None  # the peak of the sum over the partitions that it follows
+    memory_bytes: int | None
 
 
-@router.get(
-    "/events",
-    response_class=StreamingResponse,
-    responses={200: {"content": {"text/event-stream": {}}, "description": "A stream of overviews"}},
-)
-async def events(request: Request) -> StreamingResponse:
-    """Stream the overview once a second as server-sent events."""
-    return StreamingResponse(
-        _overviews(request.app.state.collector),
-        media_type="text/event-stream",
-        headers={"Cache-Control": "no-store", "X-Accel-Buffering": "no"},
-    )
+class Point(TypedDict):
+    """The reachable nodes during an interval. A value is null if there was nothing to measure."""
+
+    time: float  # the end of the interval, in Unix seconds
+    seconds: float
+    was_down: bool  # a poll found a partition without a leader
+    reads_per_second: float | None
+    writes_per_second: float | None
+    others_per_second: float | None
+    read_p50_ms: float | None
+    read_p99_ms: float | None
+    write_p50_ms: float | None
+    write_p99_ms: float | None
+    nodes: dict[str, NodePoint]  # by node ID
 
 
-async def _overviews(collector: Any) -> AsyncIterator[str]:
-    sent = 0.0
-    while True:
-        latest: Overview = await collector.latest()
-        if latest["time"] != sent:
-            sent = latest["time"]
-            yield f"data: {json.dumps(latest, separators=(',', ':'))}\n\n"
-        await asyncio.sleep(max(0.01, collector.due - time.monotonic()))
+class TimeSeries(TypedDict):
+    """Statistics and elections, oldest first."""
+
+    points: list[Point]
+    elections: list[Event]

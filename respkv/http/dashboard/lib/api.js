@@ -5,18 +5,27 @@ function exactly(_, value, context) {
   return isRounded && context?.source ? BigInt(context.source) : value; // Redis integers have 64 bits
 }
 
-export async function request(path, options = {}) {
+/** Return a successful response. An error has the HTTP `status`, and a 401 also fires "unauthorized". */
+export async function send(path, options = {}) {
   let response;
   try {
-    response = await fetch(path, options);
+    // This header keeps the server from making the browser open its own password dialog.
+    response = await fetch(path, { ...options, headers: { ...options.headers, "X-Requested-With": "fetch" } });
   } catch {
-    throw new Error("The dashboard's server is unreachable");
+    const outcome = options.method ? ". If this request was a change, it may or may not have been applied" : "";
+    throw new Error(`The dashboard's server is unreachable${outcome}`);
   }
-  const text = await response.text();
-  const isJson = /json/.test(response.headers.get("content-type") ?? "");
-  const body = isJson ? JSON.parse(text, exactly) : text;
-  if (!response.ok) throw new Error(body.detail ?? body.title ?? `The server returned HTTP ${response.status}`);
-  return body;
+  if (response.ok) return response;
+  if (response.status === 401) dispatchEvent(new Event("unauthorized"));
+  const problem = await response.json().catch(() => ({})); // a proxy answers with HTML
+  const message = problem.detail ?? `The dashboard's server or its proxy returned HTTP ${response.status}`;
+  throw Object.assign(new Error(message), { status: response.status });
+}
+
+/** Return the JSON body of a successful response, or null if there is none. */
+export async function request(path, options) {
+  const response = await send(path, options);
+  return JSON.parse((await response.text()) || "null", exactly);
 }
 
 export function post(path, body) {
@@ -62,17 +71,21 @@ export function asText(value) {
   return fromBytes(Uint8Array.from(atob(value.base64), (character) => character.charCodeAt(0)));
 }
 
-function asArgument(value) {
+/** Encode a string, which may contain arbitrary bytes, for a JSON body. */
+export function asArgument(value) {
   const text = String(value);
   if (text.isWellFormed()) return text;
   return { base64: btoa(toBytes(text).map((byte) => String.fromCharCode(byte)).join("")) };
 }
 
-/** Percent-encode a string, which may contain arbitrary bytes, for use in a URL path. */
+/** Percent-encode a string, which may contain arbitrary bytes, for use in a URL. */
 export const inPath = (text) =>
   text.isWellFormed()
     ? encodeURIComponent(text)
     : toBytes(text).map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+
+/** Convert a flat reply of names and values to [name, value] pairs. */
+export const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[name, flat[index + 1]]]));
 
 /** Run a Redis command and return the reply. */
 export async function command(...argv) {

@@ -2,6 +2,7 @@
 
 const integer = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const one = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const precise = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
 export const count = (number) => integer.format(number);
@@ -15,10 +16,14 @@ export function bytes(number) {
   return `${one.format(number)} TB`;
 }
 
-export function milliseconds(number) {
-  if (number < 0.1) return number > 0 ? number.toFixed(3) : "0";
-  return number < 10 ? number.toFixed(2) : integer.format(number);
+/** Format milliseconds in the unit that suits them. */
+export function latency(ms) {
+  if (ms >= 60000) return duration(ms / 1000);
+  if (ms >= 1000) return `${precise.format(ms / 1000)} s`;
+  return ms > 0 && ms < 0.1 ? `${precise.format(ms * 1000)} µs` : `${precise.format(ms)} ms`;
 }
+
+export const clockOffset = (ms) => `${ms > 0 ? "+" : ms < 0 ? "−" : ""}${latency(Math.abs(ms))}`;
 
 export function duration(seconds) {
   if (seconds < 60) return `${Math.max(0, Math.round(seconds))} s`;
@@ -27,8 +32,16 @@ export function duration(seconds) {
   return `${Math.floor(seconds / 86400)} d ${Math.floor((seconds % 86400) / 3600)} h`;
 }
 
-export const clock = (seconds) =>
-  new Date(seconds * 1000).toLocaleTimeString("en-GB", { hour12: false });
+const timeOfDay = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const day = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
+
+export const clock = (seconds) => timeOfDay.format(seconds * 1000);
+
+/** Format a Unix time, with its date unless that is today. */
+export function moment(seconds) {
+  const date = day.format(seconds * 1000);
+  return date === day.format() ? clock(seconds) : `${date} ${clock(seconds)}`;
+}
 
 const many = (word) => (/[^aeiou]y$/.test(word) ? `${word.slice(0, -1)}ies` : `${word}s`);
 export const plural = (number, word) => `${count(number)} ${number === 1 ? word : many(word)}`;
@@ -49,8 +62,20 @@ export const visible = (text) => String(text).replace(HIDDEN, escaped);
 /** Like `visible`, but also escapes backslashes, so that `unescape` restores the original. */
 export const escape = (text) => visible(text.replaceAll("\\", "\\\\"));
 
+/** Quote a string as redis-cli does. */
+export const quoted = (text) => `"${escape(text).replaceAll('"', '\\"')}"`;
+
 /** Return the URL fragment of a key on the Data page. */
 export const addressOf = (key) => `#data/${encodeURIComponent(escape(key))}`;
+
+/** Return the key that a URL fragment names, or null. */
+export function keyOf(address) {
+  try {
+    return address.startsWith("#data/") ? unescape(decodeURIComponent(address.slice("#data/".length))) : null;
+  } catch {
+    return null; // a mistyped escape
+  }
+}
 
 export function unescape(text) {
   const known = { n: "\n", r: "\r", t: "\t" };

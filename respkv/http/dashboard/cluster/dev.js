@@ -1,10 +1,10 @@
 // Fault injection for a dev-cluster: kill or pause a node, and count lost writes.
 
-import { post, request } from "./api.js";
-import { h, toast } from "./dom.js";
-import { count } from "./format.js";
-import { live } from "./live.js";
-import { chip } from "./parts.js";
+import { post, request } from "../lib/api.js";
+import { ask, h, toast } from "../lib/dom.js";
+import { count } from "../lib/format.js";
+import { live } from "../lib/live.js";
+import { chip } from "../lib/parts.js";
 
 let writer = null; // {acknowledged, lost}
 let asked = 0;
@@ -12,12 +12,17 @@ let asked = 0;
 const paused = new Set(); // node numbers; the overview cannot distinguish paused from killed
 
 async function control(node, action) {
+  if (node.up && live.overview.failures_tolerated === 0 && live.overview.state !== "down") {
+    const label = action === "kill" ? "Kill" : "Pause";
+    const consequence = "The cluster tolerates no more failures. Partitions that lose their quorum can be neither read nor written until you start a node again. No acknowledged write is lost.";
+    if (!(await ask(`${label} ${node.name} and risk an outage?`, consequence, label))) return undefined;
+  }
   try {
     await post(`dev/nodes/${node.number}/${action}`);
     if (action === "pause") paused.add(node.number);
     else paused.delete(node.number);
   } catch (error) {
-    if (action === "start") return control(node, "resume"); // the node was paused from elsewhere
+    if (action === "start" && error.status === 409) return control(node, "resume"); // the node was paused from elsewhere
     toast(error.message, "bad");
   }
   return undefined;
@@ -29,8 +34,8 @@ async function askWriter() {
   asked = Date.now();
   try {
     writer = await request("dev/writer");
-  } catch {
-    // Keep the previous counters.
+  } catch (error) {
+    if (error.status === 403) asked = Infinity; // otherwise keep the counters, and try again
   }
 }
 
@@ -64,7 +69,7 @@ export function devPanel() {
     h(
       "div",
       { class: "promise" },
-      h("h2", null, "Test failover"),
+      h("h2", null, "Try to break it"),
       h("p", null, "A test writer runs while this page is open. Kill a node: no acknowledged write is lost."),
     ),
     live.nodes.map((node) => h("div", { class: "dev-node" }, chip(node), devButtons(node))),

@@ -1,15 +1,17 @@
 """Builds the cluster overview by polling all nodes in parallel, at most once a second.
 
-Polling happens on demand, and concurrent requests share one result. Rates are the difference
-between two polls, so the first overview has none.
+Concurrent requests share one result. Without requests, a slower poll keeps the history complete, so
+that an operator can look at an incident afterwards. Rates are the difference between two polls.
 """
 
 import asyncio
 import contextlib
+import logging
 import time
-from collections import deque
 from dataclasses import asdict
 from typing import Any, Final, TypeAlias, cast
+
+from redis.exceptions import ResponseError
 
 from respkv.admin.backup_status import backup_status
 from respkv.admin.health import cluster_problems, failures_tolerated
@@ -21,78 +23,56 @@ from respkv.cluster.info_parser import (
 )
 from respkv.cluster.view import first_slot
 from respkv.http.backend.monitor import Monitor
-from respkv.http.backend.overview import Backup, Event, FollowerRow, NodeRow, Overview, PartitionRow
+from respkv.http.overview.activity import Activity
+from respkv.http.overview.clock_offsets import Bounds, ClockOffsets
+from respkv.http.overview.event_log import EventLog, addresses_of, partitions_text
+from respkv.http.overview.history import History
+from respkv.http.overview.model import (
+    Backup,
+    FollowerRow,
+    NodeRow,
+    Overview,
+    PartitionRow,
+    TimeSeries,
+)
+from respkv.http.problems import is_denial
 from respkv.keyspace.slots import SLOTS
 
 PERIOD_SECONDS: Final = 1.0
+IDLE_PERIOD_SECONDS: Final = 5.0
 REPLY_TIMEOUT_SECONDS: Final = 0.7  # a slower node is reported as unreachable
-EVENTS_MAX: Final = 100
-# Monitoring and handshake commands, which are left out of the statistics.
-MONITORING_COMMANDS: Final = frozenset(
-    "info command client|list auth hello client|setinfo respkv.cluster respkv.form respkv.members".split()
-)
+EVENTS_SHOWN: Final = 100
+SECTIONS: Final = ("default", "commandstats", "partitions", "activity")  # of INFO
 
-
-Infos: TypeAlias = dict[tuple[str, int], str | None]  # by address; None: no reply
-
-
-class CallTotals:
-    """A call count and total duration, for one kind of command or wait on a node."""
-
-    def __init__(self, calls: int = 0, usec: int = 0) -> None:
-        self.calls = calls
-        self.usec = usec
-
-    def since(self, before: "CallTotals") -> "CallTotals":
-        """Return the increase since `before`, allowing for counters reset by a restart."""
-        if self.calls < before.calls or self.usec < before.usec:
-            return self
-        return CallTotals(self.calls - before.calls, self.usec - before.usec)
-
-    def plus(self, other: "CallTotals") -> "CallTotals":
-        """Return the sum."""
-        return CallTotals(self.calls + other.calls, self.usec + other.usec)
-
-    def mean_ms(self) -> float:
-        """Return the mean duration in milliseconds; 0 without calls."""
-        return round(self.usec / self.calls / 1000, 4) if self.calls else 0.0
+logger: Final = logging.getLogger(__name__)
 
 
 class NodeInfo:
-    """One node's parsed INFO reply; `fields` is empty for an unreachable node."""
+    """One node's parsed INFO reply, requested and received at the given monotonic times."""
 
-    def __init__(self, info: str, kinds: dict[str, str]) -> None:
+    def __init__(self, info: str = "", requested: float = 0.0, received: float = 0.0) -> None:
         self.fields = parse_info(info)
         self.partitions = parse_partitions(info)
-        self.counted = {"read": CallTotals(), "write": CallTotals(), "other": CallTotals()}
-        self.waited = {kind: self._waited(kind) for kind in ("read", "write")}
+        clock = self.number("server_time_usec") / 1e6
+        self.clock: Bounds = clock - received, clock - requested
         self.keys = 0
         for name, value in self.fields.items():
-            if name.startswith("cmdstat_"):
-                command = name.removeprefix("cmdstat_")
-                if command not in MONITORING_COMMANDS:
-                    parts = parse_info_value(value)
-                    kind = kinds.get(command, "other")
-                    more = CallTotals(int(parts["calls"]), int(parts["usec"]))
-                    self.counted[kind] = self.counted[kind].plus(more)
-            elif name.startswith("db") and name[2:].isdigit():
+            if name.startswith("db") and name[2:].isdigit():
                 self.keys += int(parse_info_value(value)["keys"])
         follows = any([row["role"] != "leader" for row in self.partitions])
         if follows and self.fields.get("redis_mode") == "standalone":
             self.keys = 0  # in replicated mode the leader reports the same keys
-
-    def _waited(self, kind: str) -> CallTotals:
-        """Return the time that commands waited for fsync or for peers, from their arrival."""
-        seconds = float(self.fields.get(f"{kind}_wait_seconds", 0))
-        return CallTotals(self.number(f"{kind}s_waited"), round(seconds * 1e6))
 
     def number(self, field: str) -> int:
         """Return an integer field, or 0 if it is missing."""
         return int(self.fields.get(field, 0))
 
 
+Infos: TypeAlias = dict[tuple[str, int], NodeInfo | None]  # by address; None: no reply
+
+
 class Collector:
-    """Polls the nodes on demand and caches the latest overview."""
+    """Polls the nodes, and keeps the latest overview, the events and the history."""
 
     def __init__(self, nodes: Monitor, is_dev: bool = False) -> None:
         self.due = 0.0  # monotonic time at which the cached overview expires
@@ -104,11 +84,28 @@ class Collector:
         self._kinds: dict[str, str] = {}  # command name -> "read" or "write"
         self._numbers: dict[int, str] = {}  # Raft member number -> node id
         self._partitions = 0
-        self._answers: dict[str, NodeInfo] = {}  # latest, by node id
+        self._counters: dict[str, Activity] = {}  # of the previous poll, by node id
         self._asked = 0.0
-        self._leaders: dict[int, str] = {}  # last known leader, by partition
-        self._before: Overview | None = None
-        self._events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._is_denied = False  # the latest poll had no login that may run INFO
+        self._idle_task: asyncio.Task[None] | None = None
+        self._clocks = ClockOffsets()
+        self._event_log = EventLog()
+        self._history = History()
+
+    def start(self) -> None:
+        """Begin to poll in the background."""
+        self._idle_task = asyncio.create_task(self._poll_while_idle())
+
+    def history(self, seconds: int, after: float) -> TimeSeries:
+        """Return the part of the last `seconds` that is later than the Unix time `after`."""
+        after = max(after, time.time() - seconds)
+        events = self._event_log.events
+        return TimeSeries(
+            points=self._history.points(seconds, after),
+            elections=[
+                each for each in events if each["kind"] == "leader" and each["time"] > after
+            ],
+        )
 
     async def latest(self) -> Overview:
         """Return an overview that is at most one second old."""
@@ -118,23 +115,44 @@ class Collector:
         return await asyncio.shield(self._task)
 
     async def close(self) -> None:
-        """Cancel the poll in flight."""
-        if self._task is not None:
-            self._task.cancel()
-            with contextlib.suppress(asyncio.CancelledError, Exception):
-                await self._task
+        """Stop polling."""
+        for task in self._idle_task, self._task:
+            if task is not None:
+                task.cancel()
+                with contextlib.suppress(asyncio.CancelledError, Exception):
+                    await task
 
     # --- polling -----------------------------------------------------------------------------
+
+    async def _poll_while_idle(self) -> None:
+        while True:
+            await asyncio.sleep(IDLE_PERIOD_SECONDS)
+            if self._is_denied:
+                continue  # until a request brings a login; more attempts would fill the ACL LOG
+            try:
+                await self.latest()
+            except Exception:  # one malformed reply must not end the history
+                logger.exception("polling the nodes failed")
 
     async def _ask(self, host: str, port: int, *argv: str) -> Any:
         """Return one node's reply, or None on an error or timeout."""
         reply = await self._nodes.try_node(REPLY_TIMEOUT_SECONDS, host, port, *argv)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else reply
 
+    async def _ask_info(self, address: tuple[str, int]) -> NodeInfo | None:
+        requested = time.monotonic()
+        try:
+            async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
+                info = await self._nodes.ask(address, "INFO", *SECTIONS)
+        except (OSError, ResponseError) as error:
+            self._is_denied |= isinstance(error, ResponseError) and is_denial(error)
+            return None
+        return NodeInfo(info.decode(errors="replace"), requested, time.monotonic())
+
     async def _ask_all(self, members: list[dict[str, Any]], infos: Infos) -> None:
         """Fetch INFO in parallel from the members that are not in `infos` yet."""
         missing = [address for address in map(_address, members) if address not in infos]
-        answers = await asyncio.gather(*(self._ask(*address, "INFO", "all") for address in missing))
+        answers = await asyncio.gather(*map(self._ask_info, missing))
         infos.update(zip(missing, answers, strict=True))
 
     async def _refresh_members(self, infos: Infos) -> None:
@@ -144,9 +162,9 @@ class Collector:
                 continue
             if not self._kinds:
                 self._kinds = _kinds_of(await self._ask(*address, "COMMAND") or [])
-            if (
-                int(parse_info(info).get("nodes", 1)) < 2
-            ):  # a standalone node would count the query as an error
+                if self._kinds:
+                    self._counters = {}  # they counted every command as "other"
+            if info.number("nodes") < 2:  # a standalone node would count the query as an error
                 return
             text = await self._ask(*address, "RESPKV.CLUSTER", "NODES")
             if text is not None:
@@ -162,6 +180,7 @@ class Collector:
             {"id": f"{host}:{port}", "host": host, "port": port, "up": False}
         ]
         asked = time.monotonic()
+        self._is_denied = False
         infos: Infos = {}
         await self._ask_all(self._known or alone, infos)
         if not any(infos.values()):
@@ -170,10 +189,9 @@ class Collector:
         members = self._known or alone
         await self._ask_all(members, infos)
         answers: dict[str, NodeInfo] = {
-            node["id"]: NodeInfo(info, self._kinds)
-            for node in members
-            if (info := infos[_address(node)]) is not None
+            node["id"]: info for node in members if (info := infos[_address(node)]) is not None
         }
+        self._is_denied &= not answers
         return self._build_overview(members, answers, asked)
 
     # --- building the overview ---------------------------------------------------------------
@@ -189,26 +207,25 @@ class Collector:
                     self._numbers[int(name[4:])] = parts["id"]
                     self.ring_ids[parts["id"]] = parts["ring_id"]
         seconds = asked - self._asked
-        spent = {"read": CallTotals(), "write": CallTotals(), "other": CallTotals()}
-        waited = {"read": CallTotals(), "write": CallTotals()}
-        rows = []
-        for node in members:
-            answer: NodeInfo | None = answers.get(node["id"])
-            before = self._answers.get(node["id"])
-            calls = 0
-            if answer is not None and before is not None:
-                for kind, counted in answer.counted.items():
-                    new = counted.since(before.counted[kind])
-                    calls += new.calls
-                    spent[kind] = spent[kind].plus(new)
-                for kind, counted in answer.waited.items():
-                    waited[kind] = waited[kind].plus(counted.since(before.waited[kind]))
-            rows.append(_node_row(node, answer, calls / seconds))
+        activity = self._activity_since_last_poll(answers)
+        total = Activity()
+        for increase in activity.values():
+            total.add(increase)
+        clocks = self._clocks.update({node_id: each.clock for node_id, each in answers.items()})
+        rows = [
+            _node_row(
+                node,
+                answers.get(node["id"]),
+                activity.get(node["id"], Activity()).commands() / seconds,
+                clocks.get(node["id"]),
+            )
+            for node in members
+        ]
         modes = [answer.fields.get("redis_mode") for answer in answers.values()]
         is_cluster = bool(self._known) or "cluster" in modes
         partitions = self._partition_rows(members, answers, is_cluster)
         infos = {node_id: answer.fields for node_id, answer in answers.items()}
-        addresses = {row["id"]: f"{row['host']}:{row['port']}" for row in rows}
+        addresses = addresses_of(rows)
         problems = [f"{addresses[row['id']]} is unreachable" for row in rows if not row["up"]]
         problems += [problem["what"] for problem in cluster_problems(infos, addresses)]
         state, reason = _state(rows, partitions, answers, problems)
@@ -225,22 +242,38 @@ class Collector:
             keys=sum([row["keys"] for row in rows]),
             clients=sum([row["clients"] for row in rows]),
             memory_bytes=sum([row["memory_bytes"] for row in rows]),
-            reads_per_second=round(spent["read"].calls / seconds, 1),
-            writes_per_second=round(spent["write"].calls / seconds, 1),
+            reads_per_second=round(total.calls["read"] / seconds, 1),
+            writes_per_second=round(total.calls["write"] / seconds, 1),
             # Most reads on a standalone node never wait, whereas every write does.
-            read_ms=CallTotals(
-                spent["read"].calls, spent["read"].usec + waited["read"].usec
-            ).mean_ms(),
-            write_ms=waited["write"].mean_ms(),
+            read_ms=total.mean_ms("read", "read_wait") or 0.0,
+            write_ms=total.mean_ms("write_wait") or 0.0,
             nodes=rows,
             partitions=partitions,
             events=[],
         )
-        self._answers, self._asked = answers, asked
-        self._record_changes(overview)
-        overview["events"] = list(self._events)
-        self._before = overview
+        if self._is_denied:  # the nodes may be healthy, so record no outage
+            overview["reason"] = "The nodes deny INFO to `respkv http`; check its password"
+            self._asked = 0.0
+        else:
+            self._event_log.record(overview)
+            if self._asked:
+                self._history.add(overview, activity, seconds)
+            self._asked = asked
+        overview["events"] = list(self._event_log.events)[-EVENTS_SHOWN:]
         return overview
+
+    def _activity_since_last_poll(self, answers: dict[str, NodeInfo]) -> dict[str, Activity]:
+        """Return what each node did that answered both this poll and the previous one."""
+        before = self._counters
+        self._counters = {
+            node_id: Activity.from_info(answer.fields, self._kinds)
+            for node_id, answer in answers.items()
+        }
+        return {
+            node_id: counters.since(before[node_id])
+            for node_id, counters in self._counters.items()
+            if node_id in before
+        }
 
     def _partition_rows(
         self, members: list[dict[str, Any]], answers: dict[str, NodeInfo], is_cluster: bool
@@ -287,39 +320,6 @@ class Collector:
     def _name(self, number: int) -> str:
         return self._numbers.get(number, str(number))
 
-    def _record_changes(self, now: Overview) -> None:
-        """Record events for the differences from the previous overview."""
-        before = self._before
-        addresses = {row["id"]: f"{row['host']}:{row['port']}" for row in now["nodes"]}
-        if before is not None:
-            was_up = {row["id"]: row["up"] for row in before["nodes"]}
-            for row in now["nodes"]:
-                address = addresses[row["id"]]
-                if row["id"] not in was_up:
-                    if len(was_up) > 1:  # otherwise the member list was not known yet
-                        self._add_event("node", f"{address} joined the cluster")
-                elif row["up"] != was_up[row["id"]]:
-                    self._add_event("node", f"{address} is {'up' if row['up'] else 'down'}")
-        moved: dict[tuple[str, str], list[str]] = {}
-        for partition in now["partitions"]:
-            leader, number = partition["leader"], partition["partition"]
-            if leader is not None:
-                old = self._leaders.get(number, leader)
-                if old != leader:
-                    moved.setdefault((old, leader), []).append(str(number))
-                self._leaders[number] = leader
-        for (old, leader), numbers in moved.items():
-            which = f"partition{'s' if len(numbers) > 1 else ''} {', '.join(numbers)}"
-            self._add_event(
-                "leader",
-                f"{addresses.get(leader, leader)} took over {which} from {addresses.get(old, old)}",
-            )
-        if before is not None and before["state"] != now["state"]:
-            self._add_event("state", f"{now['state']}: {now['reason']}")
-
-    def _add_event(self, kind: str, text: str) -> None:
-        self._events.append(Event(time=time.time(), kind=kind, text=text))
-
 
 def _address(node: dict[str, Any]) -> tuple[str, int]:
     return node["host"], node["port"]
@@ -335,8 +335,13 @@ def _kinds_of(commands: list[Any]) -> dict[str, str]:
     return kinds
 
 
-def _node_row(node: dict[str, Any], answer: NodeInfo | None, calls_per_second: float) -> NodeRow:
-    known = answer or NodeInfo("", {})
+def _node_row(
+    node: dict[str, Any],
+    answer: NodeInfo | None,
+    calls_per_second: float,
+    clock: tuple[float, float] | None,
+) -> NodeRow:
+    known = answer or NodeInfo()
     partitions = known.partitions
     return NodeRow(
         id=node["id"],
@@ -347,8 +352,12 @@ def _node_row(node: dict[str, Any], answer: NodeInfo | None, calls_per_second: f
         copies=len(partitions),
         keys=known.keys,
         memory_bytes=known.number("used_memory"),
+        memory_limit_bytes=known.number("maxmemory"),
+        process_memory_bytes=known.number("used_memory_rss"),
         log_bytes=known.number("aof_current_size"),
-        clients=known.number("connected_clients"),
+        clients=known.number("connected_clients") - known.number("http_clients"),
+        clock_offset_ms=clock[0] if clock else None,
+        clock_error_ms=clock[1] if clock else None,
         calls_per_second=round(calls_per_second, 1),
         uptime_seconds=known.number("uptime_in_seconds"),
         version=known.fields.get("respkv_version", ""),
@@ -364,22 +373,23 @@ def _state(
     """Return the overall state ("ok", "degraded" or "down") and the reason for it."""
     unreachable = [f"{row['host']}:{row['port']}" for row in nodes if not row["up"]]
     missing = f"{', '.join(unreachable)} {'is' if len(unreachable) == 1 else 'are'} unreachable"
-    leaderless = [str(row["partition"]) for row in partitions if row["leader"] is None]
+    leaderless = [row["partition"] for row in partitions if row["leader"] is None]
     if len(unreachable) == len(nodes):
         return "down", missing
     loading = [row for row in nodes if row["up"] and answers[row["id"]].number("loading")]
     if len(nodes) == 1 and loading:
         return "down", "The server is still loading its data"
     if leaderless:
-        which = (
-            f"No leader for partition{'s' if len(leaderless) > 1 else ''} {', '.join(leaderless)}"
-        )
+        is_total = len(leaderless) == len(partitions) > 1
+        which = f"No leader for {'any partition' if is_total else partitions_text(leaderless)}"
         causes = [missing] if unreachable else []
         if loading:  # INFO does not tell a wiped node from one that reads its log
             names = ", ".join([f"{row['host']}:{row['port']}" for row in loading])
             causes.append(f"loading or waiting to join: {names}")
         if causes:
             return "down", "; ".join([which, *causes])
+        if any([answer.fields.get("unreachable_nodes") for answer in answers.values()]):
+            return "down", f"{which}: some nodes cannot reach each other"
         return "down", f"{which}: an election is in progress"
     if unreachable:
         return "degraded", f"{missing}. All keys are available, with reduced redundancy"

@@ -1,0 +1,45 @@
+"""Reads the type, TTL and size of many keys, without reading their values."""
+
+from typing import Final, TypeAlias
+
+from redis.exceptions import ResponseError
+from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
+
+from respkv.http.backend.client import Nodes
+from respkv.http.codec.values import text_or_base64
+from respkv.keyspace.slots import slot_of
+
+Key: TypeAlias = str | dict[str, str]  # a binary key is {"base64": ...}
+
+_COMMANDS: Final = ((b"TYPE",), (b"PTTL",), (b"MEMORY", b"USAGE"))
+
+
+class KeyDetails(TypedDict):
+    """Facts about a key. A field is null if the user may not read it."""
+
+    key: Key
+    type: str | None  # "none" if the key does not exist
+    ttl_ms: int | None  # -1 if the key does not expire
+    memory_bytes: int | None
+
+
+async def key_details(nodes: Nodes, keys: list[bytes]) -> list[KeyDetails]:
+    """Return the details of each key, in order.
+
+    Raises:
+        Problem: the partition of some key is unavailable.
+    """
+    by_slot = sorted(keys, key=slot_of)  # so that each partition takes one round trip
+    replies = await nodes.pipeline([[*words, key] for key in by_slot for words in _COMMANDS])
+    replies = [None if isinstance(reply, ResponseError) else reply for reply in replies]
+    for reply in replies:
+        if isinstance(reply, Exception):
+            raise reply
+    columns = zip(by_slot, replies[::3], replies[1::3], replies[2::3], strict=True)
+    found = {
+        key: KeyDetails(
+            key=text_or_base64(key), type=kind and kind.decode(), ttl_ms=ttl, memory_bytes=size
+        )
+        for key, kind, ttl, size in columns
+    }
+    return [found[key] for key in keys]

@@ -1,0 +1,82 @@
+// The Nodes page: one card per node, with its statistics and membership actions.
+
+import { draw, h } from "../lib/dom.js";
+import { bytes, clockOffset, count, duration, latency, plural, rate } from "../lib/format.js";
+import { live, shortened } from "../lib/live.js";
+import { chip, facts } from "../lib/parts.js";
+import { fetchHistory, historyChart, nodeSeries, rangeBar } from "./charts.js";
+import { devButtons } from "./dev.js";
+import { askMembers, copiesCard, dutyPill, memberButtons, memberOf, movesCard, waitingCard } from "./members.js";
+
+export const title = "Nodes";
+
+export function enter(main) {
+  main.replaceChildren(h("div", { class: "page live" }));
+}
+
+export function update(main) {
+  const { overview, nodes } = live;
+  const page = main.firstChild;
+  const redraw = () => page.isConnected && update(main);
+  askMembers(redraw);
+  fetchHistory(redraw);
+  const up = nodes.filter((node) => node.up).length;
+  const versions = new Set(nodes.filter((node) => node.up).map((node) => node.version));
+  draw(
+    page,
+    h(
+      "div",
+      { class: "title" },
+      h("h1", null, "Nodes"),
+      h("p", null, `${up} of ${plural(nodes.length, "node")} up`, versions.size > 1 && ` · versions differ: ${[...versions].join(", ")}`),
+      rangeBar(redraw),
+    ),
+    movesCard(),
+    waitingCard(),
+    h("div", { class: "cards", "data-id": "cards" }, nodes.map((node) => card(node, overview, redraw))),
+    copiesCard(),
+  );
+}
+
+function card(node, overview, redraw) {
+  const member = memberOf(node);
+  const calls = { ...nodeSeries(node, "calls_per_second"), name: "Commands per second" };
+  const problems = overview.problems.filter((problem) => problem.startsWith(`${node.address} `) || problem.includes(`snapshot of ${node.address} `));
+  const [severity, state] = !node.up ? ["down", "unreachable"] : problems.length ? ["degraded", "needs attention"] : ["ok", "up"];
+  return h(
+    "section",
+    { class: `card node ${node.up ? "" : "down"}`, "data-id": node.id },
+    h(
+      "header",
+      null,
+      h("h2", null, chip(node)),
+      dutyPill(member),
+      h("span", { class: `pill ${severity}` }, state),
+    ),
+    historyChart({ title: `Commands on ${node.name}`, series: [calls], format: rate, peakMin: 4 }, redraw),
+    node.up && problems.map((problem) => h("p", { class: "notice degraded" }, shortened(problem))),
+    node.up
+      ? facts([
+          ["Partitions led", `${node.leads} of ${overview.partitions.length}`],
+          ["Replicas", replicaCount(node, member)],
+          [overview.is_cluster ? "Keys led" : "Keys", node.leads ? count(node.keys) : "–"],
+          ["Clients", count(node.clients)],
+          ["Data memory", bytes(node.memory_bytes) + (node.memory_limit_bytes ? ` of ${bytes(node.memory_limit_bytes)}` : "")],
+          ["Process memory", bytes(node.process_memory_bytes)],
+          ["WAL", bytes(node.log_bytes)],
+          ["Clock offset", node.clock_offset_ms === null ? "–" : `${clockOffset(node.clock_offset_ms)} ± ${latency(node.clock_error_ms)}`],
+          ["Uptime", duration(node.uptime_seconds)],
+          ["Version", node.version],
+          ...(member?.zone ? [["Zone", member.zone]] : []),
+        ])
+      : h("p", { class: "hint" }, "This node does not answer. Check its process and the network.", overview.state !== "down" && " Other nodes serve its keys, and it catches up when it returns."),
+    h("p", { class: "address" }, h("code", null, node.address), node.id !== node.address && h("code", { title: node.id }, node.id.slice(0, 8))),
+    memberButtons(node),
+    overview.is_dev && devButtons(node),
+  );
+}
+
+function replicaCount(node, member) {
+  if (!member) return count(node.copies);
+  return `${count(member.copies)}${member.coming ? `, ${count(member.coming)} incoming` : ""}`;
+}

@@ -1,0 +1,1 @@
+"""The cluster overview: polls the nodes, and keeps their state, events and history."""

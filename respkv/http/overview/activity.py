@@ -1,0 +1,98 @@
+"""Counters of commands, waits and fsyncs: read from INFO, and turned into rates and percentiles."""
+
+from collections import Counter, defaultdict
+from typing import Final
+
+from respkv.cluster.info_parser import parse_info_value
+
+# Monitoring and handshake commands, which are left out of the statistics.
+MONITORING_COMMANDS: Final = frozenset(
+    """info command client|list auth hello client|setinfo client|setname slowlog|get slowlog|len
+    respkv.cluster respkv.form respkv.members respkv.probe respkv.semantics cluster|slots
+    acl|getuser config|get latency|latest""".split()
+)
+COMMAND_KINDS: Final = ("read", "write", "other")
+_TIMERS: Final = {  # the INFO fields with the count and the total time
+    "read_wait": ("reads_waited", "read_wait_seconds"),
+    "write_wait": ("writes_waited", "write_wait_seconds"),
+    "fsync": ("syncs", "sync_seconds"),
+}
+_HISTOGRAMS: Final = ("write_wait", "read_wait", "read_execution")
+
+
+class Activity:
+    """What one or more nodes did, since they started or during an interval."""
+
+    def __init__(self) -> None:
+        self.calls: Counter[str] = Counter()  # by kind of command, or by timer
+        self.usec: Counter[str] = Counter()
+        # Each histogram has the calls by the upper bound of their duration, in microseconds.
+        self._histograms: defaultdict[str, Counter[int]] = defaultdict(Counter)
+
+    @classmethod
+    def from_info(cls, fields: dict[str, str], kinds: dict[str, str]) -> "Activity":
+        """Read a node's counters. `kinds` maps command names to "read" or "write"."""
+        activity = cls()
+        for name, value in fields.items():
+            command = name.removeprefix("cmdstat_")
+            if command != name and command not in MONITORING_COMMANDS:
+                parts, kind = parse_info_value(value), kinds.get(command, "other")
+                activity.calls[kind] += int(parts["calls"])
+                activity.usec[kind] += int(parts["usec"])
+        for timer, (count, seconds) in _TIMERS.items():
+            activity.calls[timer] = int(fields.get(count, 0))
+            activity.usec[timer] = round(float(fields.get(seconds, 0)) * 1e6)
+        for name in _HISTOGRAMS:
+            for bound, calls in parse_info_value(fields.get(f"{name}_histogram_usec", "")).items():
+                activity._histograms[name][int(bound)] = int(calls)
+        return activity
+
+    def since(self, before: "Activity") -> "Activity":
+        """Return the increase since `before`. A counter that was reset has none."""
+        increase = Activity()
+        increase.calls, increase.usec = self.calls - before.calls, self.usec - before.usec
+        for name, histogram in self._histograms.items():
+            increase._histograms[name] = histogram - before._histograms[name]
+        return increase
+
+    def add(self, other: "Activity") -> None:
+        """Add the activity of another node or interval."""
+        self.calls.update(other.calls)
+        self.usec.update(other.usec)
+        for name, histogram in other._histograms.items():
+            self._histograms[name].update(histogram)
+
+    def commands(self) -> int:
+        """Return the number of commands of all kinds."""
+        return sum([self.calls[kind] for kind in COMMAND_KINDS])
+
+    def mean_ms(self, name: str, *added: str) -> float | None:
+        """Return the mean time per call of `name`, plus the time of `added`; None without calls."""
+        usec = sum([self.usec[each] for each in (name, *added)])
+        return round(usec / self.calls[name] / 1000, 4) if self.calls[name] else None
+
+    def write_percentile_ms(self, percent: int) -> float | None:
+        """Return a percentile of the time from a write's arrival to its reply."""
+        waits = self._histograms["write_wait"]
+        return _percentile(waits, percent) / 1000 if waits else None
+
+    def read_percentile_ms(self, percent: int) -> float | None:
+        """Estimate a percentile of read latency: that of the wait plus that of the execution.
+
+        Reads on a standalone node, or under a lease, usually do not wait at all.
+        """
+        executions, waits = self._histograms["read_execution"], self._histograms["read_wait"]
+        if not executions:
+            return None
+        waits = waits + Counter({0: executions.total() - waits.total()})
+        return (_percentile(waits, percent) + _percentile(executions, percent)) / 1000
+
+
+def _percentile(histogram: Counter[int], percent: int) -> int:
+    """Return the upper bound of the bucket that holds a percentile."""
+    remaining = histogram.total() * percent / 100
+    for bound in sorted(histogram):
+        remaining -= histogram[bound]
+        if remaining <= 0:
+            return bound
+    return 0

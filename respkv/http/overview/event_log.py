@@ -1,0 +1,68 @@
+"""Derives events, such as node failures and elections, from consecutive overviews."""
+
+from collections import deque
+from typing import Final
+
+from respkv.http.overview.model import Event, NodeRow, Overview
+
+EVENTS_MAX: Final = 1000
+
+
+class EventLog:
+    """The most recent events, oldest first. An event has the time of the poll that noticed it."""
+
+    def __init__(self) -> None:
+        self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._before: Overview | None = None
+        self._leaders: dict[int, tuple[str, int]] = {}  # last known leader and term, by partition
+
+    def record(self, now: Overview) -> None:
+        """Add events for the differences from the previous overview."""
+        before, self._before = self._before or now, now
+        changes = [("node", text) for text in _node_changes(before, now)]
+        changes += [("leader", text) for text in self._elections(now)]
+        if before["state"] != now["state"]:
+            changes.append(("state", f"{now['state']}: {now['reason']}"))
+        self.events.extend(
+            [Event(time=now["time"], kind=kind, text=text) for kind, text in changes]
+        )
+
+    def _elections(self, now: Overview) -> list[str]:
+        elected: dict[tuple[str, str], list[int]] = {}
+        for row in now["partitions"]:
+            if (leader := row["leader"]) is not None:
+                current = leader, row["term"]
+                previous = self._leaders.get(row["partition"], current)
+                if previous != current:
+                    elected.setdefault((previous[0], leader), []).append(row["partition"])
+                self._leaders[row["partition"]] = current
+        names = addresses_of(now["nodes"])
+        return [
+            f"{names[new]} was re-elected for {partitions_text(numbers)}"
+            if new == old
+            else f"{names[new]} took over {partitions_text(numbers)} from {names.get(old, old)}"
+            for (old, new), numbers in elected.items()
+        ]
+
+
+def _node_changes(before: Overview, now: Overview) -> list[str]:
+    was_up = {row["id"]: row["up"] for row in before["nodes"]}
+    is_up = {row["id"]: row["up"] for row in now["nodes"]}
+    changes = []
+    for node_id, address in addresses_of(before["nodes"] + now["nodes"]).items():
+        if node_id in was_up and node_id in is_up:
+            if was_up[node_id] != is_up[node_id]:
+                changes.append(f"{address} is {'up' if is_up[node_id] else 'down'}")
+        elif len(was_up) > 1:  # otherwise the member list was not known yet
+            changes.append(f"{address} {'joined' if node_id in is_up else 'left'} the cluster")
+    return changes
+
+
+def addresses_of(nodes: list[NodeRow]) -> dict[str, str]:
+    """Return `host:port` by node id."""
+    return {row["id"]: f"{row['host']}:{row['port']}" for row in nodes}
+
+
+def partitions_text(numbers: list[int]) -> str:
+    """Name partitions in a sentence, as in "partitions 1, 4"."""
+    return f"partition{'s' if len(numbers) > 1 else ''} {', '.join(map(str, numbers))}"

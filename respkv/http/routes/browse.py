@@ -1,0 +1,114 @@
+"""`/browse`: lists keys like folders and files, in requests of bounded cost."""
+
+import re
+import time
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Body, Query, Request
+from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
+
+from respkv.http.backend.key_details import Key, KeyDetails, key_details
+from respkv.http.codec.values import from_base64, text_or_base64
+from respkv.http.overview.model import Overview
+from respkv.http.problems import Problem
+from respkv.http.routes.common import nodes_of, options_of, problems
+
+SEPARATOR: Final = b":"
+SCAN_COUNT: Final = 2000  # one SCAN takes the node about a millisecond
+# A request stops scanning when it reaches either limit.
+ROWS_ENOUGH: Final = 1000
+SCAN_SECONDS: Final = 0.2
+DETAILS_MAX: Final = 200  # keys per request
+_GLOB_CHARACTER: Final = re.compile(rb"[\\*?\[\]]")
+
+router = APIRouter(prefix="/browse", tags=["diagnose"], responses=problems(400, 401, 403, 503))
+
+
+class Group(TypedDict):
+    """The keys of this page that start with `prefix`: how many there are, and one of them."""
+
+    prefix: Key
+    count: int
+    example: Key
+
+
+class Listing(TypedDict):
+    """One page of a scan. A group can appear on several pages; its counts add up."""
+
+    groups: list[Group]
+    keys: list[Key]
+    examined: int  # approximately, including the keys that did not match
+    skipped_partitions: list[int]  # they have no leader
+    cursor: str  # continues the scan; empty at the end
+
+
+@router.get("")
+async def browse(
+    request: Request,
+    prefix: str = "",
+    match: str = "",
+    cursor: Annotated[str, Query(pattern="^[0-9]{0,18}$")] = "",
+) -> Listing:
+    """List the keys under `prefix`, grouped by their next `:`.
+
+    With `match`, list the keys whose remainder matches that glob pattern, without grouping.
+    """
+    options = options_of(request, "prefix", "match", "cursor")  # as bytes: keys need not be UTF-8
+    start = options.get("prefix", b"")
+    pattern = _GLOB_CHARACTER.sub(rb"\\\g<0>", start) + (options.get("match") or b"*")
+    nodes = nodes_of(request)
+    leaderless = _leaderless(await request.app.state.collector.latest())
+    partitions = await nodes.partitions()
+    position, partition = divmod(int(cursor or 0), partitions)
+    groups: dict[bytes, list[bytes]] = {}
+    keys: list[bytes] = []
+    examined, skipped = 0, []
+    deadline = time.monotonic() + SCAN_SECONDS
+    while partition < partitions:
+        if partition in leaderless:
+            skipped.append(partition)
+            position, partition = 0, partition + 1
+            continue
+        position, found = await nodes.scan(
+            partition, position, "MATCH", pattern, "COUNT", SCAN_COUNT
+        )
+        examined += SCAN_COUNT if position else len(found)
+        for key in found:
+            if not match and (end := key.find(SEPARATOR, len(start)) + 1):
+                groups.setdefault(key[:end], []).append(key)
+            else:
+                keys.append(key)
+        if not position:
+            partition += 1
+        if len(groups) + len(keys) >= ROWS_ENOUGH or time.monotonic() >= deadline:
+            break
+    return Listing(
+        groups=[
+            Group(prefix=text_or_base64(name), count=len(some), example=text_or_base64(some[0]))
+            for name, some in groups.items()
+        ],
+        keys=[text_or_base64(key) for key in keys],
+        examined=examined,
+        skipped_partitions=skipped,
+        cursor=str(position * partitions + partition) if partition < partitions else "",
+    )
+
+
+def _leaderless(overview: Overview) -> set[int]:
+    """Return the partitions to skip. If none has a leader, the scan reports the cause instead."""
+    found = {row["partition"] for row in overview["partitions"] if row["leader"] is None}
+    return found if len(found) < len(overview["partitions"]) else set()
+
+
+@router.post("/details")
+async def details(
+    request: Request, keys: Annotated[list[Key], Body(max_length=DETAILS_MAX)]
+) -> list[KeyDetails]:
+    """Return the type, TTL and memory usage of each key. A binary key is `{"base64": ...}`."""
+    try:
+        names = [
+            key.encode() if isinstance(key, str) else from_base64(key["base64"]) for key in keys
+        ]
+    except (KeyError, ValueError):
+        raise Problem(400, 'Each key must be a Unicode string or {"base64": "..."}') from None
+    return await key_details(nodes_of(request), names)

@@ -1,0 +1,55 @@
+"""The cluster overview: now (`/overview`), every second (`/events`), and in the past (`/history`)."""
+
+import asyncio
+import json
+import time
+from collections.abc import AsyncIterator
+from typing import Annotated
+
+from fastapi import APIRouter, Query, Request
+from starlette.responses import Response, StreamingResponse
+
+from respkv.http.overview.collector import Collector
+from respkv.http.overview.model import HISTORY_SECONDS, Overview, TimeSeries
+from respkv.http.routes.common import problems, require_info
+from respkv.http.routes.event_stream import EventStream, event
+
+router = APIRouter(tags=["cluster"])
+
+
+@router.get("/overview")
+async def overview(request: Request) -> Overview:
+    """Return the current cluster overview. Rates are averaged since the previous poll."""
+    latest: Overview = await request.app.state.collector.latest()
+    return latest
+
+
+@router.get("/history", responses=problems(400))
+async def history(
+    request: Request,
+    seconds: Annotated[int, Query(ge=1, le=HISTORY_SECONDS)] = 300,
+    after: Annotated[float, Query(allow_inf_nan=False)] = 0,
+) -> TimeSeries:
+    """Return the statistics and elections of the last `seconds`, after the Unix time `after`."""
+    collector: Collector = request.app.state.collector
+    return collector.history(seconds, after)
+
+
+@router.get(
+    "/events",
+    response_class=StreamingResponse,
+    responses={200: {"content": {"text/event-stream": {}}, "description": "A stream of overviews"}},
+)
+async def events(request: Request) -> Response:
+    """Stream the overview once a second as server-sent events."""
+    return EventStream(_overviews(request.app.state.collector), recheck=require_info)
+
+
+async def _overviews(collector: Collector) -> AsyncIterator[bytes]:
+    sent = 0.0
+    while True:
+        latest = await collector.latest()
+        if latest["time"] != sent:
+            sent = latest["time"]
+            yield event(json.dumps(latest, separators=(",", ":")).encode())
+        await asyncio.sleep(max(0.01, collector.due - time.monotonic()))

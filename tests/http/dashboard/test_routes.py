@@ -1,0 +1,42 @@
+"""The routes behind the key browser and the Diagnose page."""
+
+import base64
+from collections import Counter
+
+import pytest
+
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+
+def listing(http, query):
+    """Return the groups with their counts, and the keys, of a whole scan."""
+    groups, keys, cursor = Counter(), [], "0"
+    while cursor:
+        page = http.get(f"/browse?{query}&cursor={cursor}").json()
+        groups.update({str(group["prefix"]): group["count"] for group in page["groups"]})
+        keys += page["keys"]
+        cursor = page["cursor"]
+    return groups, keys
+
+
+def test_a_prefix_is_literal_and_may_be_binary(http):
+    binary = {"base64": base64.b64encode(b"\xff:1").decode()}
+    for key in "a*:x:1", "a*:x:2", "a*:y", "ab:y", binary:
+        http.post("/command", json=["SET", key, "value", "EX", 1000]).raise_for_status()
+    # On a busy machine, a slow node looks unreachable for a moment, and its partitions are skipped.
+    wait_until(lambda: listing(http, "prefix=a*:") == ({"a*:x:": 2}, ["a*:y"]))
+    wait_until(lambda: listing(http, "prefix=%FF:") == ({}, [binary]))
+    wait_until(lambda: listing(http, "match=*x:2") == ({}, ["a*:x:2"]))
+    found, missing = http.post("/browse/details", json=[binary, "missing"]).json()
+    assert (found["key"], found["type"], missing["type"]) == (binary, "string", "none")
+    assert 0 < found["ttl_ms"] <= 1_000_000
+    assert found["memory_bytes"] > len("value")
+
+
+def test_bad_input_is_refused(http):
+    for path in "browse?cursor=x", "history?seconds=3601", "history?after=nan", "browse?other=1":
+        assert http.get(path).status_code == 400, path
+    for keys in [{}], [{"base64": "!"}], [1], ["key"] * 201:
+        assert http.post("/browse/details", json=keys).status_code == 400, keys
