@@ -127,6 +127,8 @@ def _health(options: _Options) -> tuple[bool, str]:
     is_loaded, reply = _ping(options)
     if reply.startswith("NOAUTH ") and options.check != "--ready":
         return True, f"alive, but its state is unknown because it requires a password: {reply}"
+    if reply.startswith("BUSY ") and options.check != "--ready":
+        return True, f"alive, but running a long script: {reply}"
     if not (is_loaded or reply.startswith("LOADING ")):
         return False, reply
     fields, refusal = _info(options)

@@ -308,6 +308,7 @@ def container(
     categories: tuple[str, ...] = (),
     tips: tuple[str, ...] = (),
     handler: Handler | None = None,
+    since: int = 0,
 ) -> None:
     """Declare a command with subcommands, which dispatches on argv[1].
 
@@ -322,7 +323,7 @@ def container(
 
     # A container is not in its group's category.
     declared = Command(
-        name, run, arity, flags, (), group, acl_categories(flags, "", categories), tips
+        name, run, arity, flags, (), group, acl_categories(flags, "", categories), tips, None, since
     )
     if handler is not None:
         declared.own_handler = handler
@@ -333,6 +334,7 @@ def add(declared: Command) -> None:
     """Add a command to the table, or to its container."""
     parent, _, child = declared.name.partition(b"|")
     if child:
+        declared.since = max(declared.since, TABLE[parent].since)
         TABLE[parent].subcommands[child] = declared
     else:
         for spelling in (parent, parent.lower()):

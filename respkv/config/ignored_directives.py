@@ -26,12 +26,6 @@ _DIRECTIVES: Final = """
     cluster-slot-migration-log-max-len 1000
     cluster-slot-migration-write-pause-timeout 10000
     cluster-slot-stats-enabled no
-    commandlog-execution-slower-than 10000
-    commandlog-large-reply-max-len 128
-    commandlog-large-request-max-len 128
-    commandlog-reply-larger-than 1048576
-    commandlog-request-larger-than 1048576
-    commandlog-slow-execution-max-len 128
     dual-channel-replication-enabled no
     events-per-io-thread 2
     extended-redis-compatibility no

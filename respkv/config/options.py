@@ -185,6 +185,39 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "commandlog-request-larger-than",
+        "1048576",
+        parsers.number(-1, parsers.INT64_MAX),
+        True,
+        "record requests in COMMANDLOG that have at least this many bytes; -1 records none",
+        is_shared=True,
+    ),
+    Option(
+        "commandlog-large-request-max-len",
+        "128",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        "maximum number of large requests in COMMANDLOG",
+        is_shared=True,
+    ),
+    Option(
+        "commandlog-reply-larger-than",
+        "-1",
+        parsers.number(-1, parsers.INT64_MAX),
+        True,
+        "record replies in COMMANDLOG that have at least this many bytes; -1 records none, and "
+        "saves measuring every reply",
+        is_shared=True,
+    ),
+    Option(
+        "commandlog-large-reply-max-len",
+        "128",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        "maximum number of large replies in COMMANDLOG",
+        is_shared=True,
+    ),
+    Option(
         "latency-monitor-threshold",
         "0",
         parsers.number(0, parsers.INT64_MAX),
@@ -588,10 +621,12 @@ _OPTIONS: Final = (
 OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *inert_options())}
 SHARED: Final = [name for name, option in OPTIONS.items() if option.is_shared]
 
-# Legacy names that Redis 7.0 accepts → the current name.
+# The names that older versions of Redis, or Valkey, use → the name here.
 ALIASES: Final = {
     "cluster-slave-no-failover": "cluster-replica-no-failover",
     "cluster-slave-validity-factor": "cluster-replica-validity-factor",
+    "commandlog-execution-slower-than": "slowlog-log-slower-than",
+    "commandlog-slow-execution-max-len": "slowlog-max-len",
     "hash-max-ziplist-entries": "hash-max-listpack-entries",
     "hash-max-ziplist-value": "hash-max-listpack-value",
     "list-max-ziplist-size": "list-max-listpack-size",

@@ -139,6 +139,11 @@ class Raft:
         """Index of the last entry that is both committed and in this member's log on disk."""
         return min(self.commit_index, self._persisted_index)
 
+    @property
+    def persisted_index(self) -> int:
+        """The last index that `persisted` has reported."""
+        return self._persisted_index
+
     def term_at(self, index: int) -> int:
         """Return the term of the entry at `index`, or 0 if the log does not contain it."""
         return self.log.term_at(index)

@@ -62,6 +62,10 @@ class CommandStats:
         self.on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
+        # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
+        self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
+        # Receives calls, their replies and their client; None unless large replies are logged.
+        self.on_replies: Callable[[list[list[bytes]], list[Any], object], None] | None = None
         self.users_changed: Callable[[], None] = lambda: None
         # Receives a script's ACL denial: the user, the kind of denial and the denied object.
         self.on_script_denied: Callable[[bytes, int, bytes], None] = lambda *_: None
@@ -110,12 +114,15 @@ class CommandStats:
         began: float,
         client: object = None,
         ends: list[float] | None = None,
+        replies: list[Any] | None = None,
     ) -> float:
         """Record `calls` calls that started at clock time `began`; return the current time.
 
         `ends` is the list from `ends_of`, filled with each call's end time.
         """
         now = self.clock()
+        if self.on_replies is not None and replies:
+            self.on_replies(argvs, replies, client)
         spent = self._times_of(handler, argvs[0])
         if ends:
             for position, end in enumerate(ends):

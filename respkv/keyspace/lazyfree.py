@@ -31,7 +31,8 @@ class LazyFreeQueue:
 
     def pending(self) -> int:
         """Return the number of values that wait to be freed."""
-        return sum(map(len, (self._containers, self._strings, self._blocks, *self._values)))
+        large = len(self._containers) + len(self._strings) + len(self._blocks)
+        return large + sum(map(len, self._values))
 
     def add_value(self, value: Value) -> None:
         """Queue a value that no key refers to any more; small values are not retained."""

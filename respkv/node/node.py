@@ -27,10 +27,12 @@ from respkv.node.acl.access_control import AccessControl
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
+from respkv.node.clients.script_calls import ScriptCalls
 from respkv.node.clients.session import Session
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.clients.tracking import TrackingTable
 from respkv.node.clients.wait import ReplicationWaits
+from respkv.node.clients.wait_aof import FsyncChecks
 from respkv.node.cluster_service import ClusterService, Mode, Standalone
 from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
@@ -155,6 +157,7 @@ class Node:
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
+        self.fsync_checks = FsyncChecks(runtime, loop, self.replicas)
         self.notifications = Notifications(self.pubsub, self._notifies_for)
         self.tracking = TrackingTable(
             config,
@@ -182,6 +185,8 @@ class Node:
         )
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
         self.command_stats.on_script_denied = self.users.log_script_denial
+        self.script_calls = ScriptCalls(self)
+        self.command_stats.run_on_node = self.script_calls.run
         self.command_stats.users_changed = self.users.changed
         self.keyless_scripts = KeylessScripts(
             loop,
@@ -395,6 +400,12 @@ class Node:
             return sum([node.up for node in self.cluster.view.nodes.values()]) - 1, True
         return router.followers_holding(client.written_index), True
 
+    def written_indexes(self, client: Session) -> dict[int, int]:
+        """Return the log index of the client's last write in each partition that it wrote to."""
+        if isinstance(self.router, ClusterRouter):
+            return self.router.written_indexes(client)
+        return {0: client.written_index} if client.written_index else {}
+
     def count_error(self, error: CommandError) -> None:
         """Count an error reply for INFO errorstats."""
         name = error_name(error.text, self.errors)
@@ -414,6 +425,8 @@ class Node:
         self.subscriber_limit: BufferLimit = limits["pubsub"]
         self.limits_output: bool = self.output_limit.hard > 0
         self.slow_calls.config_changed()
+        larger = config["commandlog-request-larger-than"]
+        self.large_request_bytes: int = larger if larger >= 0 else 1 << 60
         if self.notifications.configure(config["notify-keyspace-events"]):
             self.tracking.update_watching()
         self.limits.configure(config.__getitem__)
@@ -472,6 +485,15 @@ class Node:
         runs = [replica.paused_run() for replica in self.replicas()]
         return [*self.keyless_scripts.running, *[run for run in runs if run is not None]]
 
+    def busy_error(self) -> CommandError | None:
+        """Return the BUSY error while a local replica refuses commands because of a script."""
+        if self.runtime.may_be_busy:
+            for replica in self.replicas():
+                if replica.refusals.busy and replica.is_script_running():
+                    return CommandError(replica.refusals.busy)
+            self.runtime.may_be_busy = False
+        return None
+
     def kill_scripts(self, functions: bool = False) -> None:
         """Kill this node's running scripts (SCRIPT KILL) or functions (FUNCTION KILL).
 
@@ -509,9 +531,13 @@ class Node:
     def close_answered(self) -> None:
         """Close the connections passed to `close_when_answered` that have all their replies."""
         for client in list(self._closing_when_answered.values()):
-            if client.is_answered:
-                self._closing_when_answered.pop(client.id, None)
-                client.close_now()
+            self.close_if_answered(client)
+
+    def close_if_answered(self, client: Session) -> None:
+        """Do what `close_answered` does, for one connection."""
+        if client.id in self._closing_when_answered and client.is_answered:
+            del self._closing_when_answered[client.id]
+            client.close_now()
 
     def reset_statistics(self) -> None:
         """Reset the counters, for CONFIG RESETSTAT."""

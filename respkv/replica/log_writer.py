@@ -52,6 +52,7 @@ class LogWriter:
         # True under appendfsync always; otherwise a write counts as durable without a sync.
         self.wait_for_sync = wait_for_sync
         self.syncing_lsn = 0  # the LSN covered by the sync in flight, under any policy; 0: none
+        self.unawaited_lsn = 0  # the last batch that counted as durable without a sync
         self._touched: list[LogClient] = []
         self._touched_when_synced: list[LogClient] = []
         self._collected = _Written()
@@ -184,7 +185,7 @@ class LogWriter:
         self._write()
 
     def sync_in_background(self) -> None:
-        """Start the periodic sync of `appendfsync everysec`, unless the last one is in progress."""
+        """Start a sync for `appendfsync everysec` or WAITAOF, unless one is in progress."""
         if not self.syncing_lsn:
             self.syncing_lsn = self._wal.next_lsn - 1
             self._runtime.start_sync(self.syncing_lsn)
@@ -228,6 +229,7 @@ class LogWriter:
             self._in_flight = written
             self._runtime.start_sync(written.lsn)
         else:
+            self.unawaited_lsn = written.lsn
             self._complete(written)
 
     def _complete(self, written: _Written) -> None:

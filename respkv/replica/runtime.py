@@ -33,6 +33,7 @@ class Runtime(Clock):
     rng: Rng
     notifier: Notifier
     inputs: int = 0  # counts the arrivals of requests from the node's clients
+    may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
 
     def request_end_of_turn(self) -> None:
         """Call `LogWriter.end_turn()` once all input of this turn has been handled."""

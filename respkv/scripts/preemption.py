@@ -30,6 +30,7 @@ class Run(Generic[Result]):
         self.program: Program | None = None  # the script or function that started last,
         self.argv: list[bytes] = []  # the command that called it,
         self.since = 0.0  # and when, by the clock of `CommandStats`
+        self.scripts_begun = 0
         self.caller: Any = None  # the greenlet that resumed this run
         self._stack: Any = None
 
@@ -77,6 +78,7 @@ def begin(program: Program | None, argv: list[bytes], since: float) -> None:
     run = _current
     if run is not None:
         run.must_abort = run.is_dropped
+        run.scripts_begun += 1
         run.program, run.argv, run.since = program, argv, since
 
 

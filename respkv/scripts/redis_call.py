@@ -144,7 +144,7 @@ class Caller:
     def _call_checked(self, argv: Argv) -> Reply:
         command = find(argv)
         flags = command.flags
-        if flags & NOSCRIPT:
+        if flags & NOSCRIPT and command.name != b"DEBUG":  # the node decides on DEBUG
             raise CommandError(NOT_ALLOWED)
         keyspace = self._keyspace
         if self._permissions is not None:
@@ -159,7 +159,12 @@ class Caller:
             keyspace.command_stats.call(command.display_name)
             return local(keyspace, argv)
         if flags & CONNECTION:
-            raise CommandError(NOT_ALLOWED)
+            run_on_node = keyspace.command_stats.run_on_node
+            if run_on_node is None:
+                raise CommandError(NOT_ALLOWED)
+            answer = run_on_node(command, keyspace, argv)
+            keyspace.command_stats.call(command.display_name)
+            return answer
         if flags & BLOCKING and _has_block_option(argv):
             message = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
             raise CommandError(message)
@@ -261,23 +266,19 @@ def _select(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
+    command = find(argv)
     if keyspace.publish is not None:
-        keyspace.publish(argv[1], argv[2], False)
-    return 0
+        keyspace.publish(argv[1], argv[2], command.name == b"SPUBLISH")
+    count_receivers = keyspace.command_stats.run_on_node
+    return 0 if count_receivers is None else count_receivers(command, keyspace, argv)
 
 
-def _spublish(keyspace: Keyspace, argv: Argv) -> Reply:
-    if keyspace.publish is not None:
-        keyspace.publish(argv[1], argv[2], True)
-    return 0
-
-
-# Connection-level commands that a script may call.
+# Connection-level commands that behave differently in a script.
 _LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
     b"PING": _ping,
     b"ECHO": _echo,
     b"PUBLISH": _publish,
-    b"SPUBLISH": _spublish,
+    b"SPUBLISH": _publish,
     b"TIME": _time,
     b"SELECT": _select,
 }

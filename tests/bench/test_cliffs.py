@@ -23,6 +23,7 @@ def test_every_data_command_has_a_case() -> None:
         for command in top.subcommands.values() or [top]
         if command.handler.__module__.startswith("respkv.commands.")
         and not command.flags & INTERNAL
+        and command.group != "cluster"  # the cases run on a standalone server
         and not command.name.endswith(b"|HELP")
     }
     assert len(data_commands) > 150

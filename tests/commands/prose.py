@@ -17,7 +17,8 @@ _HISTORY: Final = re.compile(rb"\$7\r\nhistory\r\n[*~]\d+\r\n(?:\*2\r\n%b%b)+" %
 _CHANGE: Final = re.compile(rb"(\*2\r\n%b)\$\d+\r\n([^\r]+)\r\n" % _BULK)
 _HELP: Final = re.compile(rb"\*\d+\r\n(\+[A-Z]+ <subcommand> .*?\+HELP\r\n\+ [^\r]*\r\n)", re.S)
 _DESCRIPTION: Final = re.compile(rb"(?:\+ {4,6}\S[^\r]*\r\n)+")  # deeper: a wrapped syntax line
-_LOLWUT: Final = re.compile(rb"^([$=])\d+\r\n(txt:)?[^\r\n]*(Redis ver\. [\d.]+\n\r\n)$")
+_LOLWUT: Final = re.compile(rb"^([$=])\d+\r\n(txt:)?[^\r\n]*Redis ver\. [\d.]+\n\r\n$")
+_HELLO_VERSION: Final = re.compile(rb"(\$7\r\nversion\r\n)\$\d\r\n[\d.]+\r\n")
 
 
 def without_prose(reply: bytes) -> bytes:
@@ -25,6 +26,7 @@ def without_prose(reply: bytes) -> bytes:
     reply = _FIELD.sub(rb"\1" + _MASK, reply)
     reply = _HISTORY.sub(lambda history: _CHANGE.sub(rb"\1" + _MASK, history[0]), reply)
     reply = _HELP.sub(_masked_help, reply)
+    reply = _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.2.4
     return _LOLWUT.sub(_masked_lolwut, reply)
 
 
@@ -38,7 +40,7 @@ def syntax_lines(reply: bytes) -> set[bytes]:
 
 
 def _masked_lolwut(reply: re.Match[bytes]) -> bytes:
-    kind, encoding, version = reply.groups(b"")
+    (kind, encoding), version = reply.groups(b""), b"Redis ver.\n\r\n"
     return b"%b%d\r\n%b%b" % (kind, len(encoding + version) - 2, encoding, version)
 
 

@@ -19,7 +19,7 @@ _SERVER_SPECIFIC = [
     (re.compile(rb"\bid=\d+ addr=\S+ laddr=\S+ fd=-?\d+"), rb"id addr laddr fd"),
     (re.compile(rb"\bage=\d+ idle=\d+"), rb"age idle"),
     (re.compile(rb"\b(qbuf|qbuf-free|argv-mem|multi-mem|rbs|rbp|tot-mem)=\d+"), rb"\1"),
-    (re.compile(rb" lib-name=\S* lib-ver=\S*"), b""),  # Redis 7.2 fields, set by current clients
+    (re.compile(rb" (capa=\S* watch=\d+ )?lib-name=\S* lib-ver=\S*"), b""),  # newer than Redis 7.0
     (re.compile(rb"^([$=])\d+\r\n(txt:)?id addr"), rb"\1SIZE\r\n\2id addr"),
 ]
 

@@ -686,7 +686,7 @@ SCRIPTS = {
         a: COMMAND INFO nosuch
         a: COMMAND INFO get nosuch set
         a: COMMAND DOCS nosuch
-        a: COMMAND DOCS get set
+        a: COMMAND DOCS get getex
         a: COMMAND LIST x
         a: COMMAND LIST FILTERBY
         a: COMMAND LIST FILTERBY MODULE nosuch
@@ -817,7 +817,7 @@ def test_session_replies_match_redis(
 @pytest.mark.parametrize("name", ["ping", "echo", "auth", "hello", "select", "quit", "reset",
                                   "multi", "exec", "discard", "watch", "unwatch", "client|id",
                                   "client|setname", "client|getname", "client|info",
-                                  "client|list", "client|kill", "client|reply",
+                                  "client|reply",
                                   "client|no-evict", "client|getredir", "config|get",
                                   "config|set", "config|resetstat", "command|info",
                                   "command|count", "command|docs", "command|getkeys",

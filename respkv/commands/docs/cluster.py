@@ -114,6 +114,10 @@ TEXTS: Final = {
         "Return this node's permanent ID, 40 hexadecimal digits",
         since="3.0.0",
     ),
+    "CLUSTER|MYSHARDID": Text(
+        "Return this node's ID, because each node is shown as a shard",
+        since="7.2.0",
+    ),
     "CLUSTER|NODES": Text(
         "Describe each node on one line, as the master of the slots that it leads",
         since="3.0.0",
@@ -160,6 +164,13 @@ TEXTS: Final = {
         syntax="node-id",
         deprecated=("5.0.0", "`CLUSTER REPLICAS`"),
     ),
+    "CLUSTER|SLOT-STATS": Text(
+        "Count the keys in each slot that this node leads; key-count is the only metric",
+        since="8.0.0",
+        complexity="O(N) for N keys in the partitions of those slots",
+        syntax="filter(SLOTSRANGE slotsrange(start-slot:integer end-slot:integer) | ORDERBY "
+        "orderby(metric [LIMIT limit:integer] [order(ASC | DESC)]))",
+    ),
     "CLUSTER|SLOTS": Text(
         "List the slot ranges, each with the address of its leader",
         since="3.0.0",
@@ -169,6 +180,12 @@ TEXTS: Final = {
             ("7.0.0", "Each node's entry ends with a map of its other addresses."),
         ),
         deprecated=("7.0.0", "`CLUSTER SHARDS`"),
+    ),
+    "CLUSTERSCAN": Text(
+        "Return a page of the keys of all nodes; each cursor is routed like a key",
+        since="9.1.0",
+        complexity="O(N) for a COUNT of N",
+        syntax="cursor [MATCH pattern] [COUNT count:integer] [TYPE type] [SLOT slot:integer]",
     ),
     "READONLY": Text(
         "Allow followers to serve this connection's reads, which may then be stale",

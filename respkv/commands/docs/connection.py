@@ -4,6 +4,26 @@ from typing import Final
 
 from respkv.commands.docs.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
 
+_FILTERS = (
+    "NAME name",
+    "FLAGS flags",
+    "LIB-NAME name",
+    "LIB-VER version",
+    "DB db:integer",
+    "CAPA capa",
+    "IP ip",
+)
+_KILL_FILTERS = ("USER username", "ADDR ip:port:string", "LADDR ip:port:string")
+_NEWER_FILTERS = (
+    "[MAXAGE maxage:integer@8.0.0]",
+    "[IDLE idle:integer@9.0.0]",
+    *[f"[{each}@9.0.0]" for each in _FILTERS],
+    *[
+        f"[NOT-{each}@9.0.0]"
+        for each in ("ID id:integer...", "TYPE type", *_KILL_FILTERS, *_FILTERS)
+    ],
+)
+
 TEXTS: Final = {
     "AUTH": Text(
         "Log in as the named user, or as `default`",
@@ -21,6 +41,11 @@ TEXTS: Final = {
         "Opt the next command's keys in to tracking (OPTIN mode) or out of it (OPTOUT mode)",
         since="6.0.0",
         syntax="mode(YES | NO)",
+    ),
+    "CLIENT|CAPA": Text(
+        "Only sets a field in CLIENT LIST, because followers forward writes and never redirect",
+        since="8.0.0",
+        syntax="capability...",
     ),
     "CLIENT|GETNAME": Text(
         "Return this connection's name, or null if it has none",
@@ -50,7 +75,8 @@ TEXTS: Final = {
         syntax="filter(ip:port:string@<2.8.12 | new-format([ID client-id:integer@2.8.12] | "
         "[TYPE normal_master_slave_pubsub(NORMAL | MASTER@3.2.0 | SLAVE | REPLICA@5.0.0 | "
         "PUBSUB)@2.8.12] | [USER username] | [ADDR ip:port:string] | "
-        "[LADDR ip:port:string@6.2.0] | [SKIPME yes/no:string])...)",
+        "[LADDR ip:port:string@6.2.0] | [SKIPME yes/no:string] | "
+        f"{' | '.join(_NEWER_FILTERS)})...)",
         history=(
             ("2.8.12", "Filters can be given in place of a single address."),
             ("2.8.12", "Clients can be selected by `ID`."),
@@ -71,7 +97,8 @@ TEXTS: Final = {
         since="2.4.0",
         complexity="O(N) for N connected clients",
         syntax="[TYPE normal_master_replica_pubsub(NORMAL | MASTER | REPLICA | PUBSUB)@5.0.0] "
-        "[ID id(client-id:integer...)@6.2.0]",
+        "[ID id(client-id:integer...)@6.2.0] [SKIPME yes/no:string@8.1.0] "
+        + " ".join([*[f"[{each}@8.1.0]" for each in _KILL_FILTERS], *_NEWER_FILTERS]),
         history=(
             ("2.8.12", "Each line has an `id`."),
             ("5.0.0", "Clients can be selected by `TYPE`."),
@@ -95,7 +122,7 @@ TEXTS: Final = {
         syntax="enabled(ON | OFF)",
     ),
     "CLIENT|NO-TOUCH": Text(
-        "Has no effect: this connection's commands still count as key accesses",
+        "Keep this connection's reads, outside scripts, from counting as accesses for eviction",
         since="7.2.0",
         syntax="enabled(ON | OFF)",
     ),

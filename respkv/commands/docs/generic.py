@@ -224,4 +224,9 @@ TEXTS: Final = {
         since="3.0.0",
         syntax="numreplicas:integer timeout:integer",
     ),
+    "WAITAOF": Text(
+        "Make this node and enough others fsync this connection's writes, and return how many have",
+        since="7.2.0",
+        syntax="numlocal:integer numreplicas:integer timeout:integer",
+    ),
 }

@@ -37,6 +37,8 @@ WHOAMI
     "CLIENT": """
 CACHING (YES|NO)
     Opt the next command's keys in to tracking (OPTIN) or out of it (OPTOUT).
+CAPA <option> [options...]
+    Record capabilities for CLIENT LIST. Only REDIRECT is known.
 GETREDIR
     Return the ID of the client that receives this connection's invalidations: 0 without
     a redirect, -1 without tracking.
@@ -62,12 +64,11 @@ KILL <option> <value> [<option> <value> [...]]
       The client is logged in as this user.
     * SKIPME (YES|NO)
       NO lets the calling connection match too.
+    MAXAGE and IDLE take a minimum in seconds. NAME, LIB-NAME, LIB-VER, DB, IP, FLAGS and
+    CAPA match the fields of CLIENT LIST. The prefix NOT- inverts a filter, except for
+    SKIPME, MAXAGE and IDLE.
 LIST [options ...]
-    Describe each client on one line. One filter may be given:
-    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)
-      The client is of this type. MASTER and REPLICA match no client.
-    * ID <client-id> [<client-id> ...]
-      The client has one of these IDs.
+    Describe each client on one line. The options are the filters of KILL.
 UNPAUSE
     End a PAUSE WRITE before its timeout.
 PAUSE <timeout> [WRITE|ALL]
@@ -86,6 +87,10 @@ TRACKINGINFO
     Return this connection's tracking flags, redirect target and prefixes.
 NO-EVICT (ON|OFF)
     Only sets a flag in CLIENT LIST, because respkv never evicts clients.
+NO-TOUCH (ON|OFF)
+    Keep this connection's reads from counting as accesses for eviction.
+SETINFO <option> <value>
+    Record the client library's LIB-NAME or LIB-VER, for CLIENT LIST.
 """,
     "CLUSTER": """
 ADDSLOTS <slot> [<slot> ...]
@@ -120,6 +125,11 @@ MEET <ip> <port> [<bus-port>]
     <bus-port> is ignored.
 MYID
     Return this node's permanent ID.
+MYSHARDID
+    Return the same ID, because each node is shown as a shard.
+SLOT-STATS
+    Count the keys in this node's slots: SLOTSRANGE <first> <last>, or ORDERBY key-count
+    [LIMIT <count>] [ASC|DESC].
 NODES
     Describe each node on one line, as the master of the slots that it leads.
 REPLICATE <node-id>
@@ -161,6 +171,15 @@ GETKEYS <full-command>
     Pick out the key names from a command line.
 GETKEYSANDFLAGS <full-command>
     Pick out the key names from a command line, each with how it is accessed.
+""",
+    "COMMANDLOG": """
+GET <count> <type>
+    Return the last <count> entries (-1 for all) of this node's slow, large-request or
+    large-reply log. They look like those of SLOWLOG, with bytes in place of microseconds.
+LEN <type>
+    Count the entries of one log.
+RESET <type>
+    Discard the entries of one log.
 """,
     "CONFIG": """
 GET <pattern>
@@ -227,7 +246,7 @@ REPLYBUFFER PEAK-RESET-TIME <NEVER|RESET|time>
 REPLYBUFFER RESIZING <0|1>
     Accepted and ignored.
 SET-DISABLE-DENY-SCRIPTS <0|1>
-    Accepted and ignored.
+    With 1, scripts that run on this node may call DEBUG.
 """,
     "FUNCTION": """
 LOAD [REPLACE] <FUNCTION CODE>
@@ -295,6 +314,8 @@ SHARDNUMSUB [<shardchannel> ...]
     "SCRIPT": """
 DEBUG (YES|SYNC|NO)
     NO is accepted. YES and SYNC are refused, because respkv has no Lua debugger.
+SHOW <sha1>
+    Return the source of a cached script.
 EXISTS <sha1> [<sha1> ...]
     Return 1 for each digest whose script is cached, and 0 for the others.
 FLUSH [ASYNC|SYNC]

@@ -142,4 +142,9 @@ TEXTS: Final = {
         complexity="O(N) for N bytes of source code",
         syntax="script",
     ),
+    "SCRIPT|SHOW": Text(
+        "Return the source of a cached script",
+        since="8.0.0",
+        syntax="sha1",
+    ),
 }

@@ -165,6 +165,32 @@ TEXTS: Final = {
         complexity=_TABLE,
         syntax="[FILTERBY filterby(MODULE module-name | ACLCAT category | PATTERN pattern)]",
     ),
+    "COMMANDLOG": Text(
+        "Read this node's logs of slow commands, large requests and large replies",
+        since="8.1.0",
+        complexity=BY_SUBCOMMAND,
+    ),
+    "COMMANDLOG|GET": Text(
+        "Return the most recent entries of one log, newest first",
+        since="8.1.0",
+        complexity="O(N) for N entries returned",
+        syntax="count:integer type(SLOW | LARGE-REQUEST | LARGE-REPLY)",
+    ),
+    "COMMANDLOG|HELP": Text(
+        HELP_SUMMARY,
+        since="8.1.0",
+    ),
+    "COMMANDLOG|LEN": Text(
+        "Count the entries of one log",
+        since="8.1.0",
+        syntax="type(SLOW | LARGE-REQUEST | LARGE-REPLY)",
+    ),
+    "COMMANDLOG|RESET": Text(
+        "Discard the entries of one log",
+        since="8.1.0",
+        complexity="O(N) for N entries",
+        syntax="type(SLOW | LARGE-REQUEST | LARGE-REPLY)",
+    ),
     "CONFIG": Text(
         "Read and change this node's configuration",
         since="2.0.0",

@@ -72,15 +72,16 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 2, accepts_type=True)
     if min(options.count, keyspace.size()) >= LONG_ITEMS:
         cursor, copied = keyspace.scan_copied(options.cursor, options.count)
-        steps = _scan_incrementally(keyspace, keyspace.db_index, cursor, copied, options)
+        steps = scan_incrementally(keyspace, keyspace.db_index, cursor, copied, options)
         return SteppedReply(steps, [copied], looks_up=True)
     cursor, keys = keyspace.scan(options.cursor, options.count)
     return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
 
 
-def _scan_incrementally(
+def scan_incrementally(
     keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
 ) -> Steps[Reply]:
+    """Return the reply for a page that `Keyspace.scan_copied` returned."""
     found = yield from _filter_incrementally(
         keyspace, db, copied, options.matches, options.type_name
     )

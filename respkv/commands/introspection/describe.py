@@ -93,6 +93,8 @@ def info_of(command: Command) -> Reply:
     if flags & (table.READONLY | table.SCRIPT):
         flags &= ~table.WRITE
     notes = text_of(command).notes or [""] * len(command.specs)
+    if command.name == b"CLUSTERSCAN":  # the flag only keeps its first cursor from being routed
+        flags &= ~table.MOVABLE_KEYS
     return [
         command.display_name.encode(),
         command.arity,

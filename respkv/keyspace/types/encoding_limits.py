@@ -19,6 +19,7 @@ class Limits:
         self.zset_max_listpack_entries: int = 128
         self.zset_max_listpack_value: int = 64
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
+        self.slots_per_partition: int = 0  # 0 except in cluster mode
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.in_legacy_script: bool = False  # commands must reply as in release 0.1.0

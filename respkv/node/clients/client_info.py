@@ -27,11 +27,12 @@ def describe(client: Session, now: float) -> str:
     return (
         f"id={client.id} addr={client.peer} laddr={client.local} fd={client.fd()} "
         f"name={client.name.decode()} age={max(0, int(now - client.created))} "
-        f"idle={max(0, int(now - client.last_input))} flags={_flags(client)} "
+        f"idle={max(0, int(now - client.last_input))} flags={flags_of(client)} "
         f"db={client.db} {_subscribed(client)} multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 "
         f"multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem=0 events=r "
         f"cmd={client.last_command or 'NULL'} user={client.user_name.decode(errors='replace')} "
         f"redir={redirect} resp={client.resp} "
+        f"capa={client.capabilities} watch={len(client.watched_keys())} "
         f"lib-name={client.library.decode()} lib-ver={client.library_version.decode()}"
     )
 
@@ -42,7 +43,8 @@ def _subscribed(client: Session) -> str:
     return f"sub={sub} psub={psub} ssub={ssub}"
 
 
-def _flags(client: Session) -> str:
+def flags_of(client: Session) -> str:
+    """Return the letters of a client's flags."""
     tracking = client.tracking
     flags = "O" if client.monitors else ""
     if client.subscriptions is not None:
@@ -59,4 +61,6 @@ def _flags(client: Session) -> str:
         flags += "r"
     if client.no_evict:
         flags += "e"
+    if client.no_touch:
+        flags += "T"
     return flags or "N"

@@ -63,6 +63,9 @@ class Session(Client):
         self.closing = False
         self.no_evict = False
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
+        self.no_touch = False
+        self.capabilities = ""  # the letters of those that CLIENT CAPA has declared
+        self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None

@@ -1,17 +1,31 @@
-"""WAIT: blocks a client until enough replicas have acknowledged its writes, or until a timeout."""
+"""WAIT and WAITAOF: block a client until enough nodes have its writes, or until a timeout."""
 
 from collections.abc import Callable
+from functools import partial
 
+from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import UNBLOCKED
-from respkv.errors import Unblocked
+from respkv.errors import CommandError, Unblocked
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop, Timer
 from respkv.wire.reply import Reply
 
+Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whether it is final
+
+
+def parse_wait_timeout_ms(argument: bytes) -> int:
+    """Parse the timeout of WAIT or WAITAOF; raise CommandError if it is invalid."""
+    timeout_ms = int64_or_none(argument)
+    if timeout_ms is None:
+        raise CommandError(b"ERR timeout is not an integer or out of range")
+    if timeout_ms < 0:
+        raise CommandError(b"ERR timeout is negative")
+    return timeout_ms
+
 
 class _WaitCall:
-    def __init__(self, wanted: int) -> None:
-        self.wanted = wanted
+    def __init__(self, progress: Progress) -> None:
+        self.progress = progress
         self.timer: Timer | None = None
 
 
@@ -35,9 +49,10 @@ class ReplicationWaits:
 
     def end(self, client: Session, reason: bytes) -> bool:
         """Unblock a client for b"TIMEOUT" or b"ERROR". Return whether it was blocked in WAIT."""
-        if client not in self._calls:
+        call = self._calls.get(client)
+        if call is None:
             return False
-        reply: Reply = self.count_acks(client)[0] if reason == b"TIMEOUT" else Unblocked(UNBLOCKED)
+        reply: Reply = call.progress()[0] if reason == b"TIMEOUT" else Unblocked(UNBLOCKED)
         self._answer(client, reply)
         return True
 
@@ -46,21 +61,32 @@ class ReplicationWaits:
 
         The timeout starts once all earlier commands are answered, which is when Redis runs WAIT.
         """
-        client.block_when_answered(lambda: self._block(client, wanted, timeout_ms))
+        progress = partial(self._acknowledged, client, wanted)
+        client.block_when_answered(lambda: self.block(client, progress, timeout_ms))
 
-    def _block(self, client: Session, wanted: int, timeout_ms: int) -> None:
+    def _acknowledged(self, client: Session, wanted: int) -> tuple[Reply, bool]:
+        count, may_grow = self.count_acks(client)
+        return count, count >= wanted or not may_grow
+
+    def block(self, client: Session, progress: Progress, timeout_ms: int) -> None:
+        """Reply to a suspended client once its progress is final, or after the timeout."""
         if client.closing:
             return
-        call = self._calls[client] = _WaitCall(wanted)
+        call = self._calls[client] = _WaitCall(progress)
         if not self._answer_if_done(client, call) and timeout_ms:
             call.timer = self._loop.call_later(
-                timeout_ms / 1000, lambda: self._answer(client, self.count_acks(client)[0])
+                timeout_ms / 1000, lambda: self._answer(client, progress()[0])
             )
 
     def poll(self) -> None:
         """Answer the clients whose writes have enough acknowledgements."""
         for client, call in list(self._calls.items()):
             self._answer_if_done(client, call)
+
+    def poll_client(self, client: Session) -> None:
+        """Do what `poll` does, for one client."""
+        if client in self._calls:
+            self._answer_if_done(client, self._calls[client])
 
     def forget(self, client: Session) -> None:
         """Remove a client from WAIT, and cancel its timer."""
@@ -69,10 +95,9 @@ class ReplicationWaits:
             call.timer.cancel()
 
     def _answer_if_done(self, client: Session, call: _WaitCall) -> bool:
-        count, may_grow = self.count_acks(client)
-        is_over = count >= call.wanted or not may_grow
+        reply, is_over = call.progress()
         if is_over:
-            self._answer(client, count)
+            self._answer(client, reply)
         return is_over
 
     def _answer(self, client: Session, reply: Reply) -> None:

@@ -264,6 +264,9 @@ def _log_entry_reply(entry: AclLogEntry, now_ms: int) -> Reply:
         b"username": entry.user,
         b"age-seconds": max(0, now_ms - entry.time_ms) / 1000,
         b"client-info": entry.client,
+        b"entry-id": entry.number,
+        b"timestamp-created": entry.created_ms,
+        b"timestamp-last-updated": entry.time_ms,
     }
 
 

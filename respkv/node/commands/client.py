@@ -1,14 +1,27 @@
-"""CLIENT subcommands that name, mute, pause and unblock connections (as in Redis 7.0)."""
+"""CLIENT subcommands that name, mute, pause and unblock connections, and WAITAOF."""
 
 import time
+from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import parse_timeout_ms
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
-from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, command, container
+from respkv.commands.table import (
+    ADMIN,
+    ALLOW_BUSY,
+    BLOCKING,
+    CONNECTION,
+    LOADING,
+    NOSCRIPT,
+    STALE,
+    command,
+    container,
+)
 from respkv.errors import BadSubcommand, BadSyntax, CommandError, NotAnInteger
 from respkv.node.clients.client_info import checked_name
+from respkv.node.clients.wait_aof import FsyncWait, parse_waitaof
 from respkv.node.commands.client_unblock import UnblockRequest
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
@@ -40,7 +53,8 @@ def client_getname(session: Connection, argv: Argv) -> Reply:
     return session.name or None
 
 
-@command(name="CLIENT|SETINFO", arity=4, flags=_ALWAYS, group="connection")
+@command(name="CLIENT|SETINFO", arity=4, flags=_ALWAYS, group="connection",
+         tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
 def client_setinfo(session: Connection, argv: Argv) -> Reply:
     """Record the client library's name or version (from Redis 7.2; current clients send it)."""
     attribute = argv[2].lower()
@@ -84,8 +98,19 @@ def client_no_evict(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|NO-TOUCH", arity=3, flags=_ALWAYS, group="connection")
 def client_no_touch(session: Connection, argv: Argv) -> Reply:
-    """Accept the option; it has no effect here."""
-    _on_off(argv[2])
+    """Keep the connection's reads from counting as accesses for LRU and LFU."""
+    session.no_touch = _on_off(argv[2])
+    if session.tracking is not None:
+        session.tracking.commands.clear()  # they wrap the other variant of each read
+    return OK
+
+
+@command(name="CLIENT|CAPA", arity=-3, flags=_ALWAYS | ALLOW_BUSY, group="connection",
+         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def client_capa(session: Connection, argv: Argv) -> Reply:
+    """Record the client's capabilities; unknown ones are ignored."""
+    if b"redirect" in [word.lower() for word in argv[2:]]:
+        session.capabilities = "r"
     return OK
 
 
@@ -155,3 +180,27 @@ def _wrong_call(subcommand: bytes) -> CommandError:
 
 
 declare_help("CLIENT", flags=CONNECTION, group="connection")
+
+
+def _waitaof_in_transaction(session: Connection, argv: Argv) -> Reply:
+    """Report at once what is known without asking the peers."""
+    parse_waitaof(argv)
+    return [int(session.node.fsync_checks.is_synced() and not session.node.is_ahead()), 0]
+
+
+@command(arity=4, flags=CONNECTION | BLOCKING, group="generic",
+         categories=("-keyspace", "connection"),
+         tips=("request_policy:all_shards", "response_policy:agg_min"),
+         in_transaction=_waitaof_in_transaction, since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def waitaof(session: Connection, argv: Argv) -> Reply:
+    """Block until this node and enough peers have fsynced the connection's writes."""
+    node, waits = session.node, session.node.replication_waits
+    local, replicas, timeout_ms = parse_waitaof(argv)
+
+    def block() -> None:
+        written, changed = node.written_indexes(session), partial(waits.poll_client, session)
+        call = FsyncWait(node.fsync_checks, written, local, replicas, changed)
+        waits.block(session, call.progress, timeout_ms)
+
+    session.block_when_answered(block)
+    return LATER

@@ -1,11 +1,11 @@
-"""CLIENT LIST, INFO and KILL: list and close connections (as in Redis 7.0)."""
+"""CLIENT LIST, INFO and KILL: list and close connections."""
 
-from collections.abc import Iterable
 from typing import Final
 
-from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, VARIES, command
-from respkv.errors import BadSyntax, CommandError, quoted
+from respkv.errors import CommandError, NeedsUpgrade
+from respkv.node.clients.client_filters import ClientFilters
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.session import Session
 from respkv.node.frontend.connection import Connection
@@ -24,36 +24,19 @@ def client_info(session: Connection, argv: Argv) -> Reply:
 @command(name="CLIENT|LIST", arity=-2, flags=_ALWAYS | ADMIN, group="connection", tips=VARIES)
 def client_list(session: Connection, argv: Argv) -> Reply:
     """Describe each matching connection in one line."""
-    clients = session.node.clients
-    if len(argv) > 3 and argv[2].upper() == b"ID":
-        wanted = {_client_id(argument) for argument in argv[3:]}
-        chosen = [client for client in clients.values() if client.id in wanted]
-    elif len(argv) == 4 and argv[2].upper() == b"TYPE":
-        chosen = _of_type(clients.values(), argv[3])
-    elif len(argv) == 2:
-        chosen = list(clients.values())
-    else:
-        raise BadSyntax()
+    chosen = _matching(session, argv)
     return Verbatim(
         "".join([describe(client, session.node.turn_time) + "\n" for client in chosen]).encode()
     )
 
 
-def _of_type(clients: Iterable[Session], argument: bytes) -> list[Session]:
-    kind = argument.lower()
-    if kind not in (b"normal", b"master", b"replica", b"slave", b"pubsub"):
-        raise CommandError(b"ERR Unknown client type '%b'" % quoted(argument))
-    if kind not in (b"normal", b"pubsub"):
-        return []
-    subscribed = kind == b"pubsub"
-    return [client for client in clients if (client.subscriptions is not None) == subscribed]
-
-
-def _client_id(argument: bytes) -> int:
-    try:
-        return parse_int64(argument)
-    except CommandError:
-        raise CommandError(b"ERR Invalid client ID") from None
+def _matching(session: Connection, argv: Argv) -> list[Session]:
+    node = session.node
+    filters = ClientFilters(argv, node.turn_time, node.config["databases"], node.users.names())
+    # A peer of the previous release would reject them, and its clients would be left out.
+    if filters.are_newer and node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS:
+        raise NeedsUpgrade
+    return [client for client in node.clients.values() if filters.match(client, session)]
 
 
 @command(name="CLIENT|KILL", arity=-3, flags=_ALWAYS | ADMIN, group="connection")
@@ -65,32 +48,7 @@ def client_kill(session: Connection, argv: Argv) -> Reply:
             raise CommandError(b"ERR No such client")
         _close(found[0], session)
         return OK
-    chosen = list(session.node.clients.values())
-    spare_caller = True
-    for at in range(2, len(argv), 2):
-        if at + 1 == len(argv):
-            raise BadSyntax()
-        name, value = argv[at].upper(), argv[at + 1]
-        if name == b"ID":
-            number = int64_or_none(value)
-            if number is None or number < 1:
-                raise CommandError(b"ERR client-id should be greater than 0")
-            chosen = [client for client in chosen if client.id == number]
-        elif name == b"ADDR":
-            chosen = [client for client in chosen if client.peer.encode() == value]
-        elif name == b"LADDR":
-            chosen = [client for client in chosen if client.local.encode() == value]
-        elif name == b"TYPE":
-            chosen = _of_type(chosen, value)
-        elif name == b"USER":
-            if session.node.users.find(value) is None:
-                raise CommandError(b"ERR No such user '%b'" % quoted(value))
-            chosen = [client for client in chosen if client.user_name == value]
-        elif name == b"SKIPME" and value.lower() in (b"yes", b"no"):
-            spare_caller = value.lower() == b"yes"
-        else:
-            raise BadSyntax()
-    chosen = [client for client in chosen if client is not session or not spare_caller]
+    chosen = _matching(session, argv)
     for client in chosen:
         _close(client, session)
     return len(chosen)

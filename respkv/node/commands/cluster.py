@@ -1,10 +1,11 @@
-"""Read-only CLUSTER subcommands, CLUSTER FAILOVER, READONLY, READWRITE and ASKING (Redis 7.0)."""
+"""Read-only CLUSTER subcommands, CLUSTER FAILOVER, READONLY, READWRITE and ASKING."""
 
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -23,6 +24,7 @@ from respkv.node.cluster_service import ClusterService
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.frontend.connection import Connection
 from respkv.node.routing.router import ClusterRouter
+from respkv.node.stats.slot_stats import slot_stats
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -53,7 +55,7 @@ def _map_for(session: Connection) -> ClusterService:
     """Return the cluster service, and record that the client is fetching the slot map."""
     cluster = cluster_of(session)
     router = session.node.router
-    if isinstance(router, ClusterRouter):
+    if isinstance(router, ClusterRouter) and isinstance(session, Connection):  # not a script
         router.record_slot_map(session)
     return cluster
 
@@ -95,6 +97,13 @@ def cluster_links(session: Connection, argv: Argv) -> Reply:
 def cluster_myid(session: Connection, argv: Argv) -> Reply:
     """Return this node's permanent id: 40 hexadecimal digits."""
     return cluster_of(session).view.own.node_id.encode()
+
+
+@command(name="CLUSTER|MYSHARDID", arity=2, flags=_QUERY | LOADING, group="cluster", tips=VARIES,
+         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def cluster_myshardid(session: Connection, argv: Argv) -> Reply:
+    """Return this node's id: CLUSTER SHARDS shows each node as a shard."""
+    return cluster_myid(session, argv)
 
 
 @command(name="CLUSTER|SLAVES", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
@@ -155,6 +164,14 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError(b"ERR Invalid slot or number of keys")
     return list(islice(_keys_in_slot(cluster, slot), min(count, 1 << 40)))
+
+
+@command(name="CLUSTER|SLOT-STATS", arity=-4, flags=_QUERY | LOADING, group="cluster",
+         tips=(*VARIES, "request_policy:all_shards"), since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
+    """Count the keys in the slots that this node leads."""
+    view = cluster_of(session).view
+    return slot_stats(session.node.reported_replicas(), view.partitions, argv)
 
 
 def _keys_in_slot(cluster: ClusterService, slot: int) -> Iterator[bytes]:

@@ -27,6 +27,7 @@ from respkv.errors import (
     WrongPassword,
 )
 from respkv.node.clients.client_info import checked_name
+from respkv.node.clients.wait import parse_wait_timeout_ms
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.replica.batch import database_number
@@ -196,11 +197,4 @@ def wait(session: Connection, argv: Argv) -> Reply:
 
 
 def _wait_arguments(argv: Argv) -> tuple[int, int]:
-    wanted = parse_int64(argv[1])
-    try:
-        timeout_ms = parse_int64(argv[2])
-    except CommandError:
-        raise CommandError(b"ERR timeout is not an integer or out of range") from None
-    if timeout_ms < 0:
-        raise CommandError(b"ERR timeout is negative")
-    return wanted, timeout_ms
+    return parse_int64(argv[1]), parse_wait_timeout_ms(argv[2])

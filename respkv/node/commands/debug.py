@@ -41,7 +41,7 @@ RELOAD_OPTIONS: Final = frozenset((b"MERGE", b"NOFLUSH", b"NOSAVE"))
 
 
 def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
-    """Run a DEBUG subcommand inside EXEC."""
+    """Run a DEBUG subcommand inside EXEC or a script."""
     name = argv[1].upper()
     if name in (b"SLEEP", b"POPULATE", b"RELOAD", b"LOADAOF", b"PROTOCOL"):
         raise CommandError(b"ERR DEBUG %b is not allowed in a transaction" % name)
@@ -259,6 +259,11 @@ def _set_active_expire(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
+def _allow_in_scripts(session: Connection, argv: Argv) -> Reply:
+    session.node.script_calls.allows_debug = argv[2] != b"0"
+    return OK
+
+
 def _change_repl_id(session: Connection, argv: Argv) -> Reply:
     session.node.run_id = secrets.token_hex(20)
     return OK
@@ -345,7 +350,7 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Handler]]] = {
     b"RELOAD": (0, 1 << 30, _reload),
     b"REPLYBUFFER": (2, 2, _reply_buffer),
     b"SET-ACTIVE-EXPIRE": (1, 1, _set_active_expire),
-    b"SET-DISABLE-DENY-SCRIPTS": (1, 1, _ignored),
+    b"SET-DISABLE-DENY-SCRIPTS": (1, 1, _allow_in_scripts),
     b"SET-SKIP-CHECKSUM-VALIDATION": (1, 1, _ignored),
     b"STRINGMATCH-LEN": (2, 2, _stringmatch_len),
     b"STRUCTSIZE": (0, 0, _structsize),

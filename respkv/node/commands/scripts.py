@@ -4,6 +4,7 @@ EVAL and the other subcommands of FUNCTION are in `respkv.scripts`.
 """
 
 from respkv.acl.visibility import stats_shown_to
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ALLOW_BUSY,
@@ -36,6 +37,15 @@ def script_load(session: Connection, argv: Argv) -> Reply:
          tips=("request_policy:all_shards", "response_policy:agg_logical_and"))  # fmt: skip
 def script_exists(session: Connection, argv: Argv) -> Reply:
     return [int(session.node.scripts.knows(sha)) for sha in argv[2:]]
+
+
+@command(name="SCRIPT|SHOW", arity=3, flags=_FLAGS | STALE, group="scripting",
+         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def script_show(session: Connection, argv: Argv) -> Reply:
+    source = session.node.scripts.source_of(argv[2])
+    if source is None:
+        raise CommandError(b"NOSCRIPT No matching script.")
+    return source
 
 
 @command(name="SCRIPT|FLUSH", arity=-2, flags=_FLAGS, group="scripting",

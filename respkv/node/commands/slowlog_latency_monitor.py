@@ -1,9 +1,10 @@
-"""SLOWLOG, LATENCY and MONITOR: observe this node's commands and their timing (as in Redis 7.0)."""
+"""SLOWLOG, COMMANDLOG, LATENCY and MONITOR: observe this node's commands and their timing."""
 
 import time
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -19,6 +20,7 @@ from respkv.errors import BadSubcommand, CommandError, quoted
 from respkv.keyspace.command_stats import MICROSECOND, SECOND, CommandTimes, bucket_upper_bound
 from respkv.node.frontend.connection import Connection
 from respkv.node.stats.latency import graph, report
+from respkv.node.stats.slowlog import SLOW, CommandLog
 from respkv.wire.reply import OK, MapReply, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -37,34 +39,70 @@ container("SLOWLOG", flags=CONNECTION, group="server")
          tips=(_ALL_NODES, "nondeterministic_output"))  # fmt: skip
 def slowlog_get(session: Connection, argv: Argv) -> Reply:
     """Return the newest slow log entries: id, time, microseconds, command and client."""
-    count = _DEFAULT_COUNT if len(argv) == 2 else int64_or_none(argv[2])
     if len(argv) > 3:
         raise BadSubcommand(b"SLOWLOG", argv[1])
+    return _entries(session, _DEFAULT_COUNT if len(argv) == 2 else int64_or_none(argv[2]), SLOW)
+
+
+def _entries(session: Connection, count: int | None, kind: bytes) -> Reply:
     if count is None or count < -1:
         raise CommandError(b"ERR count should be greater than or equal to -1")
     user = session.permissions
     return [
-        [found.number, found.time, found.microseconds, found.argv_for(user), found.peer, found.name]
-        for found in session.node.slow_calls.log.latest(count)
+        [found.number, found.time, found.amount, found.argv_for(user), found.peer, found.name]
+        for found in _log(session, kind).latest(count)
     ]
+
+
+def _log(session: Connection, kind: bytes) -> CommandLog:
+    logs = session.node.slow_calls.logs
+    if kind.lower() not in logs:
+        raise CommandError(b"ERR type should be one of the following: %b" % b", ".join(logs))
+    return logs[kind.lower()]
 
 
 @command(name="SLOWLOG|LEN", arity=2, flags=_SLOWLOG, group="server",
          tips=(_ALL_NODES, "response_policy:agg_sum", "nondeterministic_output"))  # fmt: skip
 def slowlog_len(session: Connection, argv: Argv) -> Reply:
     """Return the number of slow log entries."""
-    return len(session.node.slow_calls.log)
+    return len(_log(session, SLOW))
 
 
 @command(name="SLOWLOG|RESET", arity=2, flags=_SLOWLOG, group="server",
          tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
 def slowlog_reset(session: Connection, argv: Argv) -> Reply:
     """Clear the slow log."""
-    session.node.slow_calls.log.clear()
+    _log(session, SLOW).clear()
     return OK
 
 
 declare_help("SLOWLOG", flags=CONNECTION, group="server")
+container("COMMANDLOG", flags=CONNECTION, group="server", since=NEWER_COMMANDS_SEMANTICS)
+
+
+@command(name="COMMANDLOG|GET", arity=4, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "nondeterministic_output"))  # fmt: skip
+def commandlog_get(session: Connection, argv: Argv) -> Reply:
+    """Return the newest entries of the log of slow commands, large requests or large replies."""
+    return _entries(session, int64_or_none(argv[2]), argv[3])
+
+
+@command(name="COMMANDLOG|LEN", arity=3, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "response_policy:agg_sum", "nondeterministic_output"))  # fmt: skip
+def commandlog_len(session: Connection, argv: Argv) -> Reply:
+    """Return the number of entries in one log."""
+    return len(_log(session, argv[2]))
+
+
+@command(name="COMMANDLOG|RESET", arity=3, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
+def commandlog_reset(session: Connection, argv: Argv) -> Reply:
+    """Clear one log."""
+    _log(session, argv[2]).clear()
+    return OK
+
+
+declare_help("COMMANDLOG", flags=CONNECTION, group="server")
 container("LATENCY", flags=CONNECTION, group="server")
 
 

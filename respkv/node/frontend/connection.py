@@ -63,6 +63,7 @@ class Connection(Dispatcher):
         self._ordered_message = 0  # the client's last message that the leader has ordered
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
         self._streamed = StreamedOutput(node)
+        self._streamed_bytes = 0  # sent so far, of the current streamed reply
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
         self._state = RUNNING
         self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
@@ -145,6 +146,9 @@ class Connection(Dispatcher):
                 if self.closing:
                     break
             self.write_follows = False
+            # Only the first run can have begun in earlier data.
+            if len(data) + len(runs[0][1]) >= node.large_request_bytes:
+                node.slow_calls.record_requests(self, runs)
             if not parser.held or self.closing:
                 break
             runs = parser.feed(b"")
@@ -285,7 +289,7 @@ class Connection(Dispatcher):
             return True
         if self.closing or self.blocked is not None or self.is_answered:
             return False
-        self.node.close_when_answered(self)
+        self._close_when_answered()
         return True
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -406,6 +410,8 @@ class Connection(Dispatcher):
             data = b"".join([output for _, output in withheld[:count]])
             del withheld[:count]
             self._send(data)
+            if self.closing:
+                self._close_if_answered()
 
     def _write(self, data: bytes) -> None:
         if self.awaited_message or self._holds:
@@ -447,6 +453,7 @@ class Connection(Dispatcher):
         if long.looks_up and not long.is_computed and streamed.reads_old_keyspace():
             long.end_with(TryAgain())
         data, has_more = streamed.next_slice(long)
+        self._streamed_bytes += len(data)
         if data:
             self._write(data)
         if not has_more:
@@ -456,8 +463,12 @@ class Connection(Dispatcher):
         return has_more and not self._reads_slowly
 
     def _long_sent(self) -> None:
+        self.node.slow_calls.record_streamed(self, self._streamed_bytes)
+        self._streamed_bytes = 0
         self._streamed.finish(self.replies)
         self.send_replies()
+        if self.closing:
+            self._close_if_answered()
         if self._state == STREAMING and not self._streamed.is_pending:
             self.node.call_soon(self._resume_after_long)
 
@@ -514,8 +525,17 @@ class Connection(Dispatcher):
             self.send_replies()
             self._transport.close()
         else:
-            self.node.close_when_answered(self)
+            self._close_when_answered()
         self.closing = True
+
+    def _close_when_answered(self) -> None:
+        self.node.close_when_answered(self)
+        if self._when_answered is None:
+            self._when_answered = self._close_if_answered
+
+    def _close_if_answered(self) -> None:
+        """Close right after the last reply, rather than at the node's next tick."""
+        self.node.call_soon(lambda: self.node.close_if_answered(self))
 
     def close_now(self) -> None:
         """Send the replies that are ready, then close."""
@@ -588,7 +608,7 @@ class Connection(Dispatcher):
         self.node.tracking.disable(self)
         self.node.pubsub.forget(self)
         self.node.monitors.forget(self)
-        self.no_evict = False
+        self.no_evict = self.no_touch = False
         self.reads_followers = self.node.config["replica-reads"]
         self.mute_next = 0
         self.resp = 2

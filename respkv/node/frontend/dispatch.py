@@ -26,6 +26,8 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
+from respkv.node.clients.no_touch import without_touch
+from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
 from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import Node
@@ -50,8 +52,6 @@ ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
 )
 # The start of an HTTP request. Any web page can make a browser send one to a port on localhost.
 FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
-# These commands read keyspaces directly, so they wait while a keyspace holds uncommitted writes.
-READS_KEYSPACES: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
 RETRY_SECONDS: Final = 0.001  # see `_retry_soon`
 LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
@@ -113,7 +113,8 @@ class Dispatcher(Session):
             or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
             or not command.accepts(count)
             or (count > LONG_ITEMS and node.limits.refuses_huge)
-            or self.is_resp2_subscriber
+            or (self.subscriptions is not None and self.resp == 2)
+            or self.no_touch
         ):
             return False
         prepared = self._prepared
@@ -156,12 +157,16 @@ class Dispatcher(Session):
             return not command.flags & READONLY and self._submit_scripts(command, argvs, raw)
         if command.name not in ECHOES or not self.node.router.is_idle(self):
             return False
+        if self.node.runtime.may_be_busy:
+            return False
         self._count(command, len(argvs))
         if not self.replies:
             self.node.runtime.replies_ready(self)
         began = _clock()
         replies = [execute(command.handler, self, argv) for argv in argvs]
-        self.node.command_stats.record(command.handler, argvs, len(argvs), began, self)
+        self.node.command_stats.record(
+            command.handler, argvs, len(argvs), began, self, None, replies
+        )
         self.reply_all(replies)
         return True
 
@@ -225,6 +230,8 @@ class Dispatcher(Session):
             node.router.answer(self, error)
             return
         self._count(command, 1)
+        if self.no_touch:
+            command = without_touch(command)
         self.multi.needs_recheck = True
         if node.monitors:
             self._run_monitored(command, argv)
@@ -306,6 +313,8 @@ class Dispatcher(Session):
             node.router.submit_watch(self, self.multi.watches, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
             self._retry_soon(command, argv)
+        elif name in ECHOES and (busy := node.busy_error()) and node.router.is_idle(self):
+            node.router.answer(self, busy)  # health checks rely on PING
         else:
             began = _clock()
             reply = execute(command.handler, self, argv)
@@ -313,6 +322,8 @@ class Dispatcher(Session):
             if is_error(reply):
                 node.command_stats.fail(command.handler, argv)
             if reply is not LATER:
+                if node.command_stats.on_replies is not None:
+                    node.command_stats.on_replies([argv], [reply], self)
                 node.router.answer(self, reply)
 
     def _wait_until_answered(self, command: Command, argv: Argv) -> None:
@@ -362,16 +373,15 @@ class Dispatcher(Session):
     # --- session state -----------------------------------------------------------------------
 
     def _may_write(self, command: Command, argv: Argv) -> bool:
+        """Return whether CLIENT PAUSE WRITE holds a command. For EXEC, the queue decides."""
         if command.flags & SCRIPT:
             return self.node.scripts.may_write(command, argv, self.node.libraries())
-        return self.writes_next(command)
-
-    def writes_next(self, command: Command) -> bool:
-        """Return whether `command` may change the keyspace. For EXEC, the queue decides."""
+        if command.name != b"EXEC":
+            return command.flags & (WRITE | MAY_REPLICATE) != 0
         transaction = self.transaction
-        if command.name == b"EXEC":
-            return transaction is not None and transaction.writes
-        return command.flags & (WRITE | MAY_REPLICATE) != 0
+        if transaction is None or not transaction.writes:
+            return False
+        return any([self._may_write(resolve(each), each) for _, each, _ in transaction.commands])
 
     def select(self, argv: Argv) -> None:
         """Select database argv[1] for later commands.

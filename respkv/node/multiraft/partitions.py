@@ -17,8 +17,10 @@ from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import SLOTS
 from respkv.log.files import FileSystem
 from respkv.network.peer.transport import PeerNetwork
+from respkv.node.clients.wait_aof import FSYNC
 from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
@@ -79,6 +81,8 @@ class Partitions:
             view, self.replicas, self.send, self._handle_change_request, node.runtime, starts
         )
         self.node_calls = NodeRpc(node, view.own_number, self.send, starts)
+        self.node_calls.handlers[FSYNC] = node.fsync_checks.handle_request
+        node.fsync_checks.peers, node.fsync_checks.call = view.reachable_peers, self.node_calls.call
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
@@ -161,6 +165,7 @@ class Partitions:
                 replica.raft.campaign_first()
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
+            self._node.limits.slots_per_partition = SLOTS // self.view.partitions
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
                 self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,

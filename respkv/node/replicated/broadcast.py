@@ -55,7 +55,8 @@ def _merge_own(replies: list[Reply]) -> Reply:
 def _merge_client_list(replies: list[Reply]) -> Reply:
     if isinstance(replies[0], CommandError):
         return replies[0]
-    return Verbatim(b"".join([reply for reply in replies if isinstance(reply, bytes)]))
+    others = [reply for reply in replies[1:] if isinstance(reply, bytes)]
+    return Verbatim(b"".join([replies[0].text, *others]))
 
 
 def _merge_client_kill(replies: list[Reply]) -> Reply:
@@ -92,6 +93,10 @@ def _merge_script_exists(replies: list[Reply]) -> Reply:
     return [max(column) for column in zip(*known, strict=True)] if known else replies[0]
 
 
+def _merge_script_show(replies: list[Reply]) -> Reply:
+    return next((reply for reply in replies if isinstance(reply, bytes)), replies[0])
+
+
 BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
     b"CLIENT|KILL": _merge_client_kill,
     b"CLIENT|LIST": _merge_client_list,
@@ -104,6 +109,7 @@ BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
     b"SCRIPT|FLUSH": _merge_own,
     b"SCRIPT|KILL": _merge_script_kill,
     b"SCRIPT|LOAD": _merge_own,
+    b"SCRIPT|SHOW": _merge_script_show,
 }
 
 # Also sent to a frozen node, which runs them when it resumes. The client does not wait for that.
@@ -164,8 +170,8 @@ class Broadcaster:
                 own = own or CommandError(UNBLOCK_TIMED_OUT)
             answer([own, *replies.values()])
 
-        def kill_locally(replies: dict[int, Reply]) -> None:
-            """Run CLIENT KILL locally last, because it may close the calling client."""
+        def run_locally(replies: dict[int, Reply]) -> None:
+            """Run last, and as the client: SKIPME refers to it, and CLIENT KILL may close it."""
             answer([execute(command.handler, client, argv), *replies.values()])
 
         if command.name in SENT_TO_SILENT_NODES:
@@ -173,8 +179,8 @@ class Broadcaster:
                 self._calls.notify(node, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
-        elif command.name == b"CLIENT|KILL":
-            self._call(self._view.reachable_peers(), argv, kill_locally)
+        elif command.name in (b"CLIENT|KILL", b"CLIENT|LIST"):
+            self._call(self._view.reachable_peers(), argv, run_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
         client.wait()

@@ -220,6 +220,11 @@ class ClusterRouter:
             return True
         raise error
 
+    def written_indexes(self, connection: Session) -> dict[int, int]:
+        """Return the log index of the client's last write in each partition that it wrote to."""
+        sources = self._reply_order(connection).partition_clients.values()
+        return {each.partition: each.written_index for each in sources if each.written_index}
+
     def acknowledging_replicas(self, connection: Session) -> tuple[int, bool]:
         """Return how many peers hold the client's writes on disk, and whether that may still rise.
 
@@ -227,9 +232,8 @@ class ClusterRouter:
         there. For a client that wrote nothing, the peers that could hold a replica are counted.
         """
         written = [
-            (self.replicas.get(partition), source.written_index)
-            for partition, source in self._reply_order(connection).partition_clients.items()
-            if source.written_index
+            (self.replicas.get(partition), index)
+            for partition, index in self.written_indexes(connection).items()
         ]
         if not written:
             others = [

@@ -133,7 +133,9 @@ class SpeculativeRun:
                 keyspace.position += 1
             if ends is not None:
                 ends.append(keyspace.command_stats.clock())
-        keyspace.command_stats.record(handler, argvs, len(argvs), began, client, ends)
+        keyspace.command_stats.record(
+            handler, argvs, len(argvs), began, client, ends, outcome.replies
+        )
         if keyspace.changed:
             outcome.changed, keyspace.changed = keyspace.changed, []
 

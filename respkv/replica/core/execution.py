@@ -52,8 +52,8 @@ class Executor:
         self.settings_before_run = Settings()  # likewise
         self._runtime = runtime
         self._blocked = blocked
-        self._running_since_ms = 0  # when the speculative run began
-        self._resumed_ms = 0  # when it was last resumed
+        self._running_since_ms = 0  # when the current script of the speculative run began
+        self._resumed_ms = 0  # when the run was last resumed
 
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Run items as part of the entry being applied, and answer their clients."""
@@ -88,7 +88,9 @@ class Executor:
                     keyspace.position += 1
                 if ends is not None:
                     ends.append(keyspace.command_stats.clock())
-            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
+            keyspace.command_stats.record(
+                handler, argvs, len(replies), began, client, ends, replies
+            )
             if type(replies[-1]) is BlockedReply:
                 self._blocked.block(replica, client, keyspace.position - 1, replies.pop())
             if client is not None:
@@ -147,10 +149,14 @@ class Executor:
             if replica.speculative_run is not run:
                 return
             self._resumed_ms = self._runtime.monotonic_ms()
+            scripts_begun = run.run.scripts_begun
             if run.run.resume():
                 self._log_run(replica, run)
                 replica.log_writer.touch(replica)
                 return
+            if run.run.scripts_begun != scripts_begun:  # BUSY is timed for each script
+                self._running_since_ms = self._runtime.monotonic_ms()
+                replica.refusals.refuse_all(b"")
 
     def _log_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
         """Propose the effects of a speculative run; return whether the whole batch has run."""
@@ -213,6 +219,7 @@ class Executor:
         run = replica.speculative_run
         program = None if run is None else run.run.program
         replica.refusals.refuse_all(busy_error_line(program))
+        self._runtime.may_be_busy = True
         return True
 
     def refuse_waiting(self, replica: ReplicaBase) -> None:

@@ -96,7 +96,9 @@ class ReadPath(ReplicaBase):
         except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
             is_complete = False
         if replies:
-            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
+            keyspace.command_stats.record(
+                handler, argvs, len(replies), began, client, ends, replies
+            )
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
@@ -225,7 +227,9 @@ class ReadPath(ReplicaBase):
         except ScriptTooSlow:
             remaining = argvs[len(replies) :]  # in a batch, the script can be paused
         if replies:
-            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
+            keyspace.command_stats.record(
+                handler, argvs, len(replies), began, client, ends, replies
+            )
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
@@ -257,7 +261,7 @@ class ReadPath(ReplicaBase):
             return False
         if not self._use_lease():
             return False
-        keyspace.command_stats.record(handler, argvs, len(replies), began, client)
+        keyspace.command_stats.record(handler, argvs, len(replies), began, client, None, replies)
         self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)

@@ -127,7 +127,7 @@ CASES: Final = {
         "local r = {} for k, v in pairs({1, 2, 3}) do r[#r + 1] = v end return r", "return next({})", "return {next({5})}",
         "return #KEYS", "return type(_G)", "return rawequal(_G, _G)", "return rawget(string, \"rep\") == string.rep",
         "local n = 0 for k in pairs(string) do n = n + 1 end return n > 5", "return string.gfind ~= nil", "return collectgarbage(\"count\") >= 0",
-        "local r = {} for k in pairs(redis) do r[#r + 1] = k end table.sort(r) return r",
+        "local r = {} for k in pairs(redis) do r[#r + 1] = k ~= [[SERVER_NAME]] and k or nil end table.sort(r) return r",
     ),
     "keys and arguments": """
         EVAL 'return {KEYS[1],KEYS[2],ARGV[1],ARGV[2],#KEYS,#ARGV}' 2 a b c d

@@ -1,0 +1,118 @@
+"""CLUSTERSCAN: one scan over all partitions, with a cursor that clients route like a key.
+
+A cursor is `0-{tag}-position`. The tag hashes to the first slot that is still to be scanned, and
+the position is a SCAN cursor in that slot's partition. Positions are replicated state, so a scan
+survives a change of the leader.
+"""
+
+import re
+from functools import cache
+from itertools import product
+from string import ascii_lowercase, ascii_uppercase, digits
+from typing import Final
+
+from respkv.commands.arguments import int64_or_none
+from respkv.commands.common.scan_options import ScanOptions
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.commands.generic.scan import scan_incrementally
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
+from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.steps import Steps, finish
+from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.streamed_reply import LONG_ITEMS
+
+_CURSOR: Final = re.compile(rb"([^-{]*)-\{[^}]+\}-([0-9]{1,20})")
+_TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
+_TAG_LETTERS: Final = (digits + ascii_uppercase + ascii_lowercase).encode()
+_TYPES: Final = (b"string", b"list", b"set", b"zset", b"hash", b"stream")
+
+
+def parse_slot(argument: bytes) -> int:
+    """Parse a slot number; raise CommandError if it is invalid."""
+    slot = int64_or_none(argument)
+    if slot is None or not 0 <= slot < SLOTS:
+        raise CommandError(b"ERR Invalid or out of range slot")
+    return slot
+
+
+def _routed_cursor(argv: Argv) -> list[int]:
+    return [1] if _CURSOR.fullmatch(argv[1]) else []  # any node answers the first call
+
+
+@command(arity=-2, flags=READONLY | MOVABLE_KEYS, group="cluster", categories=("keyspace",),
+         specs=(KeySpec("not_key", (1, 1, 1), finder=_routed_cursor),),
+         tips=(*VARIES, "request_policy:special", "response_policy:special"),
+         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Return a page of keys.
+
+    It must not even expire a key: a process that replays its transaction may lack `limits`.
+    """
+    width = keyspace.limits.slots_per_partition
+    if not width:
+        raise ClusterDisabled
+    options, given_slot, pattern_slot = _parse_options(argv)
+    only = pattern_slot if given_slot is None else given_slot
+    if pattern_slot not in (None, only):
+        return [b"0", []]
+    if argv[1] == b"0":
+        return [_cursor(only or 0), []]
+    found, first = _CURSOR.fullmatch(argv[1]), slot_of(argv[1])
+    if found is None:
+        raise CommandError(b"ERR Invalid cursor")
+    if given_slot not in (None, first):
+        raise CommandError(b"ERR Cursor slot mismatch with SLOT argument")
+    if only is not None and only != first:
+        return [_cursor(only) if only > first else b"0", []]
+    end = first - first % width + width if only is None else first + 1
+    if end - first < width:
+        matches = options.matches or (lambda _: True)
+        options.matches = lambda key: first <= slot_of(key) < end and matches(key)
+    # The position in another server's cursor means nothing here.
+    position, copied = keyspace.scan_copied(int(found[2]) if found[1] == b"0" else 0, options.count)
+    if position:
+        cursor = _cursor(first, position)
+    else:
+        cursor = _cursor(end) if only is None and end < SLOTS else b"0"
+    steps = _with_cursor(cursor, scan_incrementally(keyspace, 0, position, copied, options))
+    is_long = len(copied) >= LONG_ITEMS
+    return SteppedReply(steps, [copied], looks_up=True) if is_long else finish(steps)
+
+
+def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
+    """Return the options of SCAN, the SLOT option, and the only slot that MATCH can match."""
+    options, given_slot, pattern_slot = ScanOptions(0), None, None
+    if len(argv) % 2:
+        raise BadSyntax
+    for name, value in zip(map(bytes.upper, argv[2::2]), argv[3::2], strict=True):
+        if name == b"SLOT":
+            if given_slot is not None:
+                raise CommandError(b"ERR SLOT option can only be specified once")
+            given_slot = parse_slot(value)
+            continue
+        options.parse([name, value], 0, accepts_type=True)
+        if name == b"MATCH":
+            pattern_slot = slot_of(value) if _TAGGED_PATTERN.match(value) else None
+        elif name == b"TYPE" and value.lower() not in _TYPES:
+            raise CommandError(b"ERR unknown type name '%b'" % quoted(value))
+    return options, given_slot, pattern_slot
+
+
+def _with_cursor(cursor: bytes, page: Steps[Reply]) -> Steps[Reply]:
+    return [cursor, (yield from page)[1]]
+
+
+def _cursor(slot: int, position: int = 0) -> bytes:
+    return b"0-{%b}-%d" % (_tag_of(slot), position)
+
+
+@cache
+def _tag_of(slot: int) -> bytes:
+    """Return a hash tag of a slot. CRC16 is linear, so the tag's halves are found separately."""
+    heads = {slot_of(bytes([letter, 0, 0])): bytes([letter]) for letter in _TAG_LETTERS}
+    tails = map(bytes, product(_TAG_LETTERS, repeat=2))
+    tail = next(each for each in tails if slot ^ slot_of(each) in heads)
+    return heads[slot ^ slot_of(tail)] + tail

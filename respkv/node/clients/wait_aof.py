@@ -1,0 +1,149 @@
+"""WAITAOF: finds out which nodes have fsynced a client's writes, and makes them do so.
+
+Raft's acknowledgements cannot tell: under `appendfsync everysec` or `no`, a node acknowledges
+entries that it has only written, and each node has its own policy. So every node is asked.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.errors import CommandError
+from respkv.node.clients.wait import parse_wait_timeout_ms
+from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.loop import Loop
+from respkv.replica.replica import Replica
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
+
+# The RPC. Each argument is an entry, as "partition term index"; the reply lists those on disk.
+FSYNC: Final = b"FSYNC"
+POLL_SECONDS: Final = 0.001  # for a local fsync
+RETRY_SECONDS_MIN: Final = 0.002  # for peers that lack an entry
+RETRY_SECONDS_MAX: Final = 0.2
+
+Call = Callable[[list[int], Argv, Callable[[dict[int, Reply]], None]], None]
+
+
+def parse_waitaof(argv: Argv) -> tuple[int, int, int]:
+    """Return numlocal, numreplicas and the timeout; raise CommandError if one is invalid."""
+    local, replicas = parse_int64(argv[1]), int64_or_none(argv[2])
+    if local not in (0, 1):
+        raise CommandError(b"ERR value is out of range, value must between 0 and 1")
+    if replicas is None or replicas < 0:
+        raise CommandError(b"ERR value is out of range, must be positive")
+    return local, replicas, parse_wait_timeout_ms(argv[3])
+
+
+class FsyncChecks:
+    """Syncs this node's log on request. A node with peers sets `peers` and `call`."""
+
+    def __init__(
+        self, runtime: NodeRuntime, loop: Loop, replicas: Callable[[], list[Replica]]
+    ) -> None:
+        self.peers: Callable[[], list[int]] = list  # returns those that are reachable
+        self.call: Call = lambda *_: None
+        self.loop = loop
+        self.replicas = replicas
+        self._runtime = runtime
+        self._waiting: list[tuple[int, Callable[[], None]]] = []  # with the LSN that each needs
+
+    def is_synced(self) -> bool:
+        """Return whether all entries that Raft counts as persisted are really on disk."""
+        return self._runtime.wal.durable_lsn >= self._runtime.log_writer.unawaited_lsn
+
+    def sync(self, then: Callable[[], None]) -> None:
+        """Call `then` once the entries that are persisted by now are on disk."""
+        self._waiting.append((self._runtime.log_writer.unawaited_lsn, then))
+        if len(self._waiting) == 1:
+            self.loop.call_soon(self._poll)
+
+    def _poll(self) -> None:
+        waiting, durable_lsn = self._waiting, self._runtime.wal.durable_lsn
+        self._waiting = [(lsn, then) for lsn, then in waiting if lsn > durable_lsn]
+        if self._waiting:
+            self._runtime.log_writer.sync_in_background()
+            self.loop.call_later(POLL_SECONDS, self._poll)
+        for lsn, then in waiting:
+            if lsn <= durable_lsn:
+                then()
+
+    def handle_request(self, _: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+        """Serve a peer's FSYNC, whose entries are committed."""
+        rafts = {replica.partition: replica.raft for replica in self.replicas()}
+        held = []
+        for entry in argv[1:]:
+            partition, term, index = map(int, entry.split())
+            raft = rafts.get(partition)
+            if raft is None or raft.persisted_index < index:
+                continue
+            if raft.commit_index >= index or raft.term_at(index) == term != 0:
+                held.append(entry)
+        self.sync(partial(answered, held))
+
+
+class FsyncWait:
+    """One WAITAOF. Only `progress` sends requests, so they end when the client stops waiting."""
+
+    def __init__(
+        self,
+        checks: FsyncChecks,
+        written: dict[int, int],
+        local: int,
+        replicas: int,
+        changed: Callable[[], None],
+    ) -> None:
+        """`written` has the client's last index by partition. `changed` calls `progress`."""
+        self._checks = checks
+        self._wanted = local, replicas
+        self._changed = changed
+        terms = {
+            replica.partition: replica.raft.term_at(written.get(replica.partition, 0))
+            for replica in checks.replicas()
+        }
+        # Without writes, the replicas of any one partition count.
+        indexes = written or {min(terms, default=0): 0}
+        self._holders: dict[bytes, set[int]] = {
+            b"%d %d %d" % (partition, terms.get(partition, 0), index): set()
+            for partition, index in indexes.items()
+        }
+        self._asked: set[int] = set()  # the peers whose reply is outstanding
+        self._is_due = True
+        self._retry_seconds = RETRY_SECONDS_MIN
+        # A node applies only entries that it has persisted, so no index needs a check here.
+        self._is_local = checks.is_synced()
+        if not self._is_local and any(self._wanted):
+            checks.sync(self._synced)
+
+    def progress(self) -> tuple[Reply, bool]:
+        """Return the reply so far, and whether it is enough; if not, ask the peers when due."""
+        local, replicas = int(self._is_local), min(map(len, self._holders.values()))
+        if replicas < self._wanted[1] and self._is_due:
+            self._ask_peers()
+        return [local, replicas], local >= self._wanted[0] and replicas >= self._wanted[1]
+
+    def _ask_peers(self) -> None:
+        self._is_due = False
+        self._checks.loop.call_later(self._retry_seconds, self._retry)
+        self._retry_seconds = min(2 * self._retry_seconds, RETRY_SECONDS_MAX)
+        for peer in self._checks.peers():
+            entries = [entry for entry, holders in self._holders.items() if peer not in holders]
+            if entries and peer not in self._asked:
+                self._asked.add(peer)
+                self._checks.call([peer], [FSYNC, *entries], partial(self._answered, peer))
+
+    def _answered(self, peer: int, replies: dict[int, Reply]) -> None:
+        self._asked.remove(peer)
+        held = replies.get(peer)
+        for entry in held if isinstance(held, list) else ():
+            self._holders[entry].add(peer)
+        self._changed()
+
+    def _retry(self) -> None:
+        self._is_due = True
+        self._changed()
+
+    def _synced(self) -> None:
+        self._is_local = True
+        self._changed()

@@ -1,0 +1,77 @@
+"""CLUSTER SLOT-STATS. Keys are counted on demand: a counter per slot would slow down writes."""
+
+from collections import Counter
+from typing import Final, NamedTuple
+
+from respkv.cluster.view import first_slot
+from respkv.commands.arguments import int64_or_none
+from respkv.commands.generic.cluster_scan import parse_slot
+from respkv.errors import BadSubcommand, BadSyntax, CommandError
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.replica.replica import Replica
+from respkv.steps import Steps
+from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.run import Argv
+
+STEP_KEYS: Final = 2_000
+_METRIC: Final = b"key-count"
+
+
+class _Query(NamedTuple):
+    slots: range = range(SLOTS)
+    direction: int = 0  # of the key counts: 1 ascending, -1 descending, 0 in slot order
+    limit: int = SLOTS
+
+
+def slot_stats(replicas: list[Replica], partitions: int, argv: Argv) -> Reply:
+    """Return the reply for these replicas' slots; raise CommandError if `argv` is invalid."""
+    query = _parse(argv)
+    slots: list[int] = []
+    copies = []
+    for replica in replicas:
+        start = max(query.slots.start, first_slot(replica.partition, partitions))
+        stop = min(query.slots.stop, first_slot(replica.partition + 1, partitions))
+        if start < stop:
+            slots += range(start, stop)
+            copies.append(replica.keyspace.databases[0].keys.copy())
+    return SteppedReply(_count(query, slots, copies), [*copies])
+
+
+def _count(query: _Query, slots: list[int], copies: list[list[bytes]]) -> Steps[Reply]:
+    counts: Counter[int] = Counter()
+    for keys in copies:
+        for start in range(0, len(keys), STEP_KEYS):
+            counts.update(map(slot_of, keys[start : start + STEP_KEYS]))
+            yield 0
+    slots.sort(key=lambda slot: (query.direction * counts[slot], slot))
+    yield 0
+    return [[slot, {_METRIC: counts[slot]}] for slot in slots[: query.limit]]
+
+
+def _parse(argv: Argv) -> _Query:
+    if argv[2].upper() == b"SLOTSRANGE" and len(argv) == 5:
+        first, last = parse_slot(argv[3]), parse_slot(argv[4])
+        if first > last:
+            message = b"ERR Start slot number %d is greater than end slot number %d"
+            raise CommandError(message % (first, last))
+        return _Query(range(first, last + 1))
+    if argv[2].upper() != b"ORDERBY":
+        raise BadSubcommand(b"CLUSTER", argv[1])
+    if argv[3].lower() != _METRIC:
+        raise CommandError(b"ERR Unrecognized sort metric for ORDERBY.")
+    limits, directions = [], []
+    words = map(bytes.upper, argv[4:])
+    for word in words:
+        if word in (b"ASC", b"DESC"):
+            directions.append(1 if word == b"ASC" else -1)
+        elif word == b"LIMIT" and (value := next(words, None)) is not None:
+            limits.append(int64_or_none(value) or 0)
+            if not 1 <= limits[-1] <= SLOTS:
+                raise CommandError(
+                    b"ERR Limit has to lie in between 1 and 16384 (maximum number of slots)."
+                )
+        else:
+            raise BadSyntax
+        if len(limits) > 1 or len(directions) > 1:
+            raise CommandError(b"ERR Multiple filters of the same type are disallowed.")
+    return _Query(direction=min(directions, default=-1), limit=min(limits, default=SLOTS))
