@@ -5,6 +5,7 @@ login. While no node answers, the last verdict holds: operators need the dashboa
 """
 
 import asyncio
+import contextlib
 from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
@@ -77,6 +78,9 @@ class Users:
             (reply,) = await self._ask(nodes, [argv], verdict is not None)
             verdict = not (isinstance(reply, ResponseError) and is_denial(reply))
             nodes.permitted[rule] = verdict
+            if not self._topology.partitions:  # so that other nodes can answer if this one fails
+                with contextlib.suppress(ResponseError):
+                    await asyncio.wait_for(self._topology.refresh(nodes.pool), RECHECK_SECONDS)
         except OSError:
             if verdict is None:
                 raise unavailable("No node is reachable to check the user's permissions") from None
@@ -137,7 +141,7 @@ class Users:
         """Return the client of `default` if that user needs no password."""
         try:
             found = self._connected([ANONYMOUS]) or await self._verified([ANONYMOUS], self._is_open)
-        except Problem:
+        except Problem:  # no node answers, and the last one that did asked for a password
             return None
         self._is_open = found is not None
         return found

@@ -40,24 +40,26 @@ class AccessGuard:
             )
         if request.scope["path"] != "/session" or request.method in SAFE_METHODS:
             request.scope["user"] = await authenticate(request)
-        if await request.app.state.users.is_unprotected():
-            self._check_without_password(request)
+        reason = self._needs_password(request)
+        if reason and await request.app.state.users.is_unprotected():
+            raise Problem(403, reason)
 
-    def _check_without_password(self, request: Request) -> None:
+    def _needs_password(self, request: Request) -> str:
+        """Return why a server without a password must refuse the request; "" if it need not."""
         # Not `request.url`: it substitutes this server's address for a Host that it cannot parse.
         if not _is_address_or_local(request.headers.get("host", "localhost")):
             # DNS rebinding: a web page could make its own host name resolve to this machine.
-            raise Problem(403, "Use an IP address or localhost as the host, or set requirepass")
+            return "Use an IP address or localhost as the host, or set requirepass"
         client = request.client  # None if the client has already reset the connection
         if self._protected and (client is None or not _is_loopback(client.host)):
-            raise Problem(
-                403,
+            return (
                 "Protected mode: without a password, only local clients are accepted. Set "
-                "requirepass, or protected-mode no if this port is on a trusted network",
+                "requirepass, or protected-mode no if this port is on a trusted network"
             )
         if query_token(request) is not None and "Mozilla" in request.headers.get("user-agent", ""):
             # Any token would do, and over plain HTTP nothing marks an image as cross-site.
-            raise Problem(403, "Browsers can use _token only with a password; set requirepass")
+            return "Browsers can use _token only with a password; set requirepass"
+        return ""
 
 
 def _is_public(path: str) -> bool:
