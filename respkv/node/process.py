@@ -210,7 +210,7 @@ class Process:
 
     def _http_credentials(self) -> Credentials:
         cluster = self._cluster
-        return self.node.users.credentials(cluster is not None and cluster.shares_settings)
+        return self.node.users.credentials(cluster is None or cluster.shares_settings)
 
     def stop(self) -> None:
         """Request a graceful shutdown: finish, sync, exit 0."""

@@ -43,7 +43,8 @@ def run_in(environment: Path, options: list[str]) -> int:
     (packages / "test_tools.pth").write_text("\n".join([str(ROOT), *tools]))
     variables = os.environ | {"PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}"}
     variables.pop("RESPKV_SERVER_PYTHON", None)
-    return subprocess.call([python, "-m", "pytest", "-q", *options], cwd=ROOT, env=variables)
+    pytest = [python, "-m", "pytest", "-q", "--tier=default", "-m", "not recent_redis_py"]
+    return subprocess.call([*pytest, *options], cwd=ROOT, env=variables)
 
 
 def main() -> int:

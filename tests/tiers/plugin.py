@@ -69,6 +69,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for tier, text in TIERS.items():
         config.addinivalue_line("markers", f"{tier}: {text}")
+    config.addinivalue_line("markers", "recent_redis_py: left out by tests.tiers.oldest")
     if config.option.timed_out and not hasattr(config, "workerinput"):
         config.pluginmanager.register(TimeoutList(config.option.timed_out))
 

@@ -1,7 +1,7 @@
 """SET with a comparison, DELEX, DELIFEQ, DIGEST, MSETEX and INCREX."""
 
 import pytest
-from redis.commands.core import DataPersistOptions
+from redis.commands import core
 
 from tests.commands.comparison import replies_test, sessions_test
 from tests.commands.reference import REDIS_8, VALKEY, Ours, split
@@ -150,11 +150,12 @@ def test_an_expired_lock_equals_nothing(handlers: Ours) -> None:
 
 
 @pytest.mark.parametrize("mode", [SimulatedCluster, SimulatedReplicatedCluster])
+@pytest.mark.recent_redis_py
 def test_the_methods_of_redis_py(mode: type[SimulatedCluster]) -> None:
     with mode() as cluster:
         is_sharded = mode is SimulatedCluster
         client = cluster.nodes[0].redis_cluster() if is_sharded else cluster.followers()[0].redis()
-        assert client.msetex({"k": "a", "{k}2": "b"}, DataPersistOptions.NX, ex=100)
+        assert client.msetex({"k": "a", "{k}2": "b"}, core.DataPersistOptions.NX, ex=100)
         assert client.set("k", "b", ifeq="x") is None
         assert client.set("k", "b", ifdeq=client.digest_local("a"))
         assert client.delex("k", ifne="b") == 0
