@@ -22,7 +22,7 @@ ROWS = {
     "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
     "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8,
-    "backup": 8, "cli": 9, "embedded": 10, "simulation": 10, "testing": 11,
+    "backup": 8, "migration": 9, "cli": 10, "embedded": 11, "simulation": 11, "testing": 12,
 }  # fmt: skip
 SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "acl", "scripts", "replica"}
 IO_MODULES = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}

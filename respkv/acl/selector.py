@@ -201,6 +201,10 @@ class Selector:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
         if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
+            if name.startswith(b"RESPKV.IMPORT") and not (  # it runs any write, on any key
+                self.all_keys and self.allows_all_commands()
+            ):
+                return Denial(COMMAND, 0, command.display_name.encode())
             name = b"CLUSTER|MEET" if command.flags & ADMIN else b"CLUSTER|NODES"
         if name not in self.commands and not command.flags & NO_AUTH:
             first = self.first_arguments.get(name, ())

@@ -58,6 +58,16 @@ Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json
   respkv restore --from-dir DIR [DIR ...]
                                         the same from stopped nodes, as after a lost quorum
 
+Migrate from and to Redis or Valkey (all accept --json):
+  respkv import FILE.rdb | appendonlydir [--dry-run]
+                                        load a server's files into a running respkv
+  respkv import redis://HOST:PORT [--scan]
+                                        follow a running server or cluster, or copy it once
+  respkv import --finish | --abort      cut over, or give up
+  respkv export FILE.rdb [--for redis|valkey] [--from-backup URL]
+                                        write one moment as a file that they load
+  respkv compare URL URL                list the differences between two servers
+
 Inspect and repair:
   respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
   respkv wal salvage DIR [--accept-loss]
@@ -66,7 +76,7 @@ Inspect and repair:
                                         check the disk, limits, clock and port
   respkv version                        print the version
 
-The probes, respkv cluster, respkv backup and respkv restore connect with:
+The probes, respkv cluster, backup, restore, import and export connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.
@@ -81,6 +91,9 @@ COMMANDS = (
     "cluster",
     "backup",
     "restore",
+    "import",
+    "export",
+    "compare",
     "wal",
     "doctor",
     "version",
@@ -147,6 +160,18 @@ def _dispatch(arguments: list[str]) -> int:
         from respkv.cli.backup.restore import restore
 
         return restore(arguments[1:])
+    if command == "import":
+        from respkv.cli.migration.import_ import import_
+
+        return import_(arguments[1:])
+    if command == "export":
+        from respkv.cli.migration.export import export
+
+        return export(arguments[1:])
+    if command == "compare":
+        from respkv.cli.migration.compare import compare
+
+        return compare(arguments[1:])
     if command == "wal":
         from respkv.cli.wal import wal
 

@@ -6,6 +6,7 @@ import respkv.commands.conditional_writes
 import respkv.commands.generic.databases
 import respkv.commands.generic.dump_restore
 import respkv.commands.generic.expire
+import respkv.commands.generic.imports
 import respkv.commands.generic.keys
 import respkv.commands.generic.objects
 import respkv.commands.generic.scan

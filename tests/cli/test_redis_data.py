@@ -1,7 +1,8 @@
 """The server refuses a redis-server's data directory, and prints a working migration command."""
 
-import re
+import shlex
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -39,12 +40,9 @@ def test_the_printed_command_migrates_redis_data(tmp_path: Path, password: str) 
         assert f"{directory}/dump.rdb contains redis-server data" in log
         server.directory = tmp_path / "data"
         with server:
-            copy = log.partition(" with: ")[2].replace("REDIS_PORT", str(port))
-            copy = copy.replace("PASSWORD", f"'{password}'")
+            words = shlex.split(log.partition(" with: ")[2].replace("PASSWORD", f"'{password}'"))
+            subprocess.run([sys.executable, "-m", *words], check=True)
             for database, names in keys.items():
-                line = re.sub(r"\bN\b", str(database), copy)
-                result = subprocess.run(line, shell=True, capture_output=True, text=True)
-                assert (result.stdout.strip(), result.stderr) == ("", "")
                 with redis.Redis(port=server.port, db=database, password=password) as client:
                     assert client.mget(names) == [b"paid"] * len(names)
                     assert client.lrange("list", 0, -1) == [b"a", b"b"]

@@ -1,0 +1,1 @@
+"""`respkv import`, `respkv export` and `respkv compare`."""

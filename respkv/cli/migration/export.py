@@ -1,0 +1,82 @@
+"""`respkv export`: writes one moment of a deployment or a backup as an RDB file."""
+
+import argparse
+import gc
+from contextlib import ExitStack
+from dataclasses import asdict
+from pathlib import Path
+from typing import Final
+
+from respkv.admin.formatting import megabytes
+from respkv.backup.history.cut import exactness
+from respkv.backup.times import format_time
+from respkv.cli.backup import common
+from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.keyspace.rdb import versions
+from respkv.keyspace.rdb.file_writer import REDIS, VALKEY
+from respkv.migration.export import current_history, export_history, new_file
+
+_READERS: Final = {
+    versions.REDIS_7_0: "Redis 7.0 or later, and Valkey",
+    versions.REDIS_7_4: "Redis 7.4 or later",
+    versions.REDIS_8_6: "Redis 8.6 or later",
+    versions.REDIS_8_8: "Redis 8.8 or later",
+    versions.VALKEY_9: "Valkey 9.0 or later",
+}
+
+
+def export(arguments: list[str]) -> int:
+    """Run an export; return 1 if it fails."""
+    parser = _parser()
+    options = common.parse(parser, arguments, needs_source=False)
+    has_moment = options.at or options.before or options.every_write
+    if (has_moment and not (options.url or options.from_dir)) or (
+        options.generation is not None and not options.url
+    ):
+        parser.error("a past moment requires --from-backup URL")
+    if options.file == "-" or "://" in options.file:
+        parser.error("name a file to write, such as dump.rdb")
+    gc.disable()  # collections would take longer than the replay
+    return common.run_reporting_errors("respkv export", options, _run)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="respkv export",
+        description="Write one moment of a running respkv, or of a backup, as an RDB file that Redis "
+        "and Valkey load.",
+        parents=[common.shared_options()],
+    )
+    add, source = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
+    add("file", metavar="FILE", help="the file to write, such as dump.rdb")
+    add(
+        "--for",
+        dest="dialect",
+        choices=(REDIS, VALKEY),
+        help="use this server's newer format if the data needs it, as field deadlines do",
+    )
+    add("--force", action="store_true", help="replace the file if it exists")
+    source("--from-backup", dest="url", metavar="URL", help=f"read a backup: {common.URL_HELP}")
+    source("--from-dir", nargs="+", metavar="DIR", help="read the directories of stopped nodes")
+    add_moment_options(parser)
+    common.add_timeout_option(parser)
+    return parser
+
+
+def _run(options: argparse.Namespace) -> int:
+    with ExitStack() as resources, new_file(Path(options.file), options.force) as file:
+        if options.url or options.from_dir:
+            history, cut = read_moment(options, options.at[1] if options.at else None, resources)
+        else:
+            history, cut = current_history(options.target, options.timeout, resources)
+        exported = export_history(history, cut, file, options.dialect)
+    lines = [
+        f"Source: {history.origin}; {cut.description}.",
+        exactness(history, cut),
+        f"Wrote {exported.keys:,} key{'s' * (exported.keys != 1)} to {options.file} "
+        f"({megabytes(exported.bytes)}), for {_READERS[exported.version]}.",
+        *[f"Warning: {warning}" for warning in exported.warnings],
+    ]
+    moment = {"time": format_time(cut.time_ms), "exactness": exactness(history, cut)}
+    common.show(options, asdict(exported) | moment, lines)
+    return 0

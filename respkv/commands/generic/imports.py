@@ -1,0 +1,172 @@
+"""RESPKV.IMPORT: applies another server's writes exactly once; see `respkv/migration/DESIGN.md`.
+
+The first argument of each subcommand is any key of the partition. It only routes the command.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.commands.table import (
+    ADMIN,
+    CONNECTION,
+    DENYOOM,
+    FREES,
+    INTERNAL,
+    NO_MULTI,
+    NOSCRIPT,
+    READONLY,
+    SPECULATIVE,
+    WRITE,
+    Argv,
+    Command,
+    HandlerT,
+    command,
+    container,
+    resolve,
+)
+from respkv.errors import BadSyntax, CommandError, InvalidDatabase, quoted
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.imports import FAILED
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.wire.reply import OK, Reply
+from respkv.wire.request import RequestParser
+from respkv.wire.run import Run
+
+CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
+POSITION_ERROR: Final = b"POSITION the import is at another position"
+_FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
+
+container("RESPKV.IMPORT", group="server", flags=_FLAGS)
+
+
+def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
+    return command(
+        name=f"RESPKV.IMPORT|{name}", arity=arity, flags=_FLAGS | flags, group="server",
+        keys=(2, 2, 1), access="not_key", since=NEWER_COMMANDS_SEMANTICS,
+    )  # fmt: skip
+
+
+@_subcommand("STATE", 3, READONLY)
+def state(keyspace: Keyspace, argv: Argv) -> Reply:
+    """STATE key: return the snapshot chunk of the partition's `Imports`."""
+    return keyspace.imports.dump()
+
+
+@_subcommand("SEEK", 6, WRITE | FREES)
+def seek(keyspace: Keyspace, argv: Argv) -> Reply:
+    """SEEK key source old new: change a position; an empty one is none."""
+    name, old, new = argv[3:]
+    if not _is_repeat(keyspace, name, old, new):
+        keyspace.imports.positions[name] = new
+        keyspace.imports.outcome = b""
+        if not new:
+            del keyspace.imports.positions[name]
+    return OK
+
+
+@_subcommand("APPLY", 7, WRITE | DENYOOM)
+def apply(keyspace: Keyspace, argv: Argv) -> Reply:
+    """APPLY key source old new commands: change a position, and run the commands between the two.
+
+    As in a script, the commands before a failed one keep their effect. The position then says so.
+    """
+    name, old, new, commands = argv[3:]
+    if _is_repeat(keyspace, name, old, new):
+        return OK
+    parser = RequestParser(len(commands))
+    runs = parser.feed(commands)
+    if parser.error is not None or parser.buffered_bytes:
+        raise BadSyntax
+    imports, db, now_ms = keyspace.imports, keyspace.db_index, keyspace.now_ms
+    may_block, keyspace.may_block = keyspace.may_block, False
+    imports.positions[name] = old + FAILED
+    try:
+        keyspace.select(0)
+        for run in runs:
+            _apply_run(keyspace, run, now_ms)
+    finally:
+        keyspace.may_block = may_block
+        keyspace.now_ms = keyspace.leader_ms = now_ms
+        keyspace.select(db)
+    imports.positions[name] = new
+    return OK
+
+
+@_subcommand("CLEAR", 8, WRITE | FREES)
+def clear(keyspace: Keyspace, argv: Argv) -> Reply:
+    """CLEAR key source position db cursor slots: delete a source's keys, expired ones too.
+
+    `slots` has a byte for each slot, which is 1 if the source serves it. The reply is the next
+    cursor, as with SCAN.
+    """
+    name, position, slots = argv[3], argv[4], argv[7]
+    db, cursor = _database(keyspace, argv[5]), parse_int64(argv[6])
+    imports = keyspace.imports
+    if len(slots) != SLOTS or cursor < 0:
+        raise BadSyntax
+    if imports.positions.get(name) != position:
+        raise CommandError(POSITION_ERROR)
+    if all(slots):
+        keyspace.flush(db)
+        keyspace.imports = imports  # any other flush cancels the import
+        return 0
+    selected_db = keyspace.db_index
+    keyspace.select(db)
+    keyspace.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
+    cursor, keys = keyspace.scan_copied(cursor, CLEARED_KEYS)
+    for key in keys:
+        if slots[slot_of(key)]:
+            keyspace.delete(key)
+    keyspace.select(selected_db)
+    return cursor
+
+
+@_subcommand("END", 4, WRITE | FREES)
+def end(keyspace: Keyspace, argv: Argv) -> Reply:
+    """END key outcome: forget all positions, so that keys expire again."""
+    keyspace.imports.positions.clear()
+    keyspace.imports.outcome = argv[3]
+    return OK
+
+
+def is_importable(found: Command) -> bool:
+    """Return whether APPLY runs this command: a write that every replica can run for itself."""
+    return found.flags & (WRITE | CONNECTION | INTERNAL | SPECULATIVE) == WRITE
+
+
+def _is_repeat(keyspace: Keyspace, name: bytes, old: bytes, new: bytes) -> bool:
+    """Return whether the position is `new` already; raise unless it is that or `old`."""
+    position = keyspace.imports.positions.get(name, b"")
+    if position not in (old, new):
+        raise CommandError(POSITION_ERROR)
+    return position == new
+
+
+def _database(keyspace: Keyspace, word: bytes) -> int:
+    db = parse_int64(word)
+    if not 0 <= db < len(keyspace.databases):
+        raise InvalidDatabase
+    return db
+
+
+def _apply_run(keyspace: Keyspace, run: Run, now_ms: int) -> None:
+    argvs = run[0]
+    argv = argvs[-1]
+    try:
+        if argv[0] == b"SELECT" and len(argv) == 2:
+            keyspace.select(_database(keyspace, argv[1]))
+            return
+        found: Command | None = None
+        for argv in argvs:
+            if found is None or found.is_subcommand:
+                found = resolve(argv)
+                if not is_importable(found) or found.since > keyspace.semantics:
+                    raise CommandError(b"ERR it cannot be imported")
+                # At time 0, no deadline has passed. Stream commands set none, and record the time.
+                keyspace.now_ms = keyspace.leader_ms = now_ms if found.group == "stream" else 0
+            found.handler(keyspace, argv)
+    except CommandError as error:
+        shown = b" ".join([quoted(word[:64]) for word in argv[:2]])
+        raise CommandError(b"ERR the imported '%b' failed: %b" % (shown, error.text)) from None

@@ -1,0 +1,1 @@
+"""Moves data between respkv and Redis or Valkey: import, export and compare."""

@@ -1,0 +1,154 @@
+"""Compares the keys, values, deadlines and functions of two servers or clusters."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from respkv.backup.progress import progress_bar
+from respkv.commands.hyperloglog.encoding import registers_of
+from respkv.commands.hyperloglog.sparse import HEADER_BYTES
+from respkv.errors import CommandError
+from respkv.keyspace.rdb.hashes import ExpiringHash
+from respkv.keyspace.rdb.payload import FOOTER_BYTES
+from respkv.keyspace.rdb.streams import NeutralStream
+from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.types.field_deadlines import NEVER
+from respkv.keyspace.types.stream import MAX_ID
+from respkv.migration.errors import shown
+from respkv.migration.key_reader import Dumped, KeyReader
+from respkv.migration.unsupported import unsupported_kind
+
+TTL_TOLERANCE_MS: Final = 1_000  # for a server that reports only TTLs
+
+ONLY_IN_FIRST: Final = "only_in_first"
+ONLY_IN_SECOND: Final = "only_in_second"
+TYPE: Final = "type"
+VALUE: Final = "value"
+DEADLINE: Final = "deadline"
+LIBRARY: Final = "library"
+
+
+@dataclass
+class Difference:
+    """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line."""
+
+    kind: str
+    db: int
+    key: bytes
+    deadlines_ms: tuple[int, int] = (0, 0)
+
+    def describe(self, first: str, second: str) -> str:
+        """Return a line that names the two servers as given."""
+        if self.kind == LIBRARY:
+            return f"the function library {shown(self.key)} differs, or is missing on one side"
+        one, other = [deadline_ms or "none" for deadline_ms in self.deadlines_ms]
+        problems = {
+            ONLY_IN_FIRST: f"is missing in {second}",
+            ONLY_IN_SECOND: f"is missing in {first}",
+            TYPE: "has different types",
+            VALUE: "has different values",
+            DEADLINE: f"has the deadline {one} in {first}, and {other} in {second}",
+        }
+        return f"key {shown(self.key)} of database {self.db} {problems[self.kind]}"
+
+
+class Comparison:
+    """One run. Keys and fields that expire meanwhile, by either clock, are not differences.
+
+    With `skips_unsupported`, the second server may lack keys of types that respkv does not have.
+    """
+
+    def __init__(self, first: KeyReader, second: KeyReader, skips_unsupported: bool) -> None:
+        self.keys = 0  # of the first server, that were compared
+        self.has_compared_functions = False
+        self._readers = first, second
+        self._skips_unsupported = skips_unsupported
+        is_exact = first.has_absolute_deadlines and second.has_absolute_deadlines
+        self._tolerance_ms = 0 if is_exact else TTL_TOLERANCE_MS
+
+    def differences(self, pair: tuple[int, int] | None) -> Iterator[Difference]:
+        """Compare a pair of databases, or all; raises like `Server.explaining`."""
+        counts = [reader.databases() for reader in self._readers]
+        pairs = [pair] if pair else [(db, db) for db in sorted({*counts[0], *counts[1]})]
+        total = sum([counts[0].get(one, 0) + counts[1].get(other, 0) for one, other in pairs])
+        first, second = self._readers
+        with progress_bar("comparing", total, " keys") as bar:
+            for one, other in pairs:
+                first.select(one)
+                second.select(other)
+                for keys in first.scan():
+                    self.keys += len(keys)
+                    yield from self._compare(one, keys)
+                    bar.update(len(keys))
+                for keys in second.scan():
+                    yield from self._compare(one, first.missing(keys))
+                    bar.update(len(keys))
+        ours, theirs = first.libraries(), second.libraries()
+        if ours is not None and theirs is not None:
+            self.has_compared_functions = True
+            for line in sorted({code.partition(b"\n")[0] for code in set(ours) ^ set(theirs)}):
+                yield Difference(LIBRARY, 0, line)
+
+    def _compare(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
+        if not keys:
+            return
+        firsts, seconds = [reader.dump(keys) for reader in self._readers]
+        now_ms = max([reader.now_ms() for reader in self._readers]) + self._tolerance_ms
+        for key in keys:
+            one, other = firsts.get(key), seconds.get(key)
+            if one != other and (kind := self._kind_of_difference(key, one, other, now_ms)):
+                yield Difference(kind, db, key, (one[1] if one else 0, other[1] if other else 0))
+
+    def _kind_of_difference(
+        self, key: bytes, one: Dumped | None, other: Dumped | None, now_ms: int
+    ) -> str | None:
+        if not (one and other and one[0][:-FOOTER_BYTES] == other[0][:-FOOTER_BYTES]):
+            first = _content(self._readers[0], key, one, now_ms)
+            second = _content(self._readers[1], key, other, now_ms)
+            if first is None:
+                return None if second is None else ONLY_IN_SECOND
+            if second is None:
+                is_skipped = self._skips_unsupported and one and unsupported_kind(one[0])
+                return None if is_skipped else ONLY_IN_FIRST
+            if first != second:
+                return VALUE if first[0] == second[0] else TYPE
+        return DEADLINE if one and other and abs(one[1] - other[1]) > self._tolerance_ms else None
+
+
+def _content(reader: KeyReader, key: bytes, dumped: Dumped | None, now_ms: int) -> Neutral | None:
+    """Return a form of the value that does not depend on its encoding; None if it has expired."""
+    if dumped is None or 0 < dumped[1] <= now_ms:
+        return None
+    if kind := unsupported_kind(dumped[0]):
+        return kind, dumped[0]
+    name, content = reader.value_of(key, dumped[0])
+    if isinstance(content, ExpiringHash):
+        fields = {
+            field: value if deadline_ms == NEVER else (value, deadline_ms)
+            for field, value, deadline_ms in content.entries()
+            if deadline_ms > now_ms
+        }
+        return (name, fields) if fields else None
+    if name == "hash":
+        return name, dict(zip(content[::2], content[1::2], strict=True))
+    if name in ("set", "zset"):
+        return name, set(content)
+    if name == "stream":
+        return name, _stream_content(content)
+    if name == "string" and content[:4] == b"HYLL" and len(content) > HEADER_BYTES:
+        with suppress(CommandError, ValueError):  # its bytes depend on options, and on PFCOUNT
+            return name, [registers_of(content)]
+    return name, content
+
+
+def _stream_content(stream: NeutralStream) -> Any:
+    """Leave out times, counters and idle consumers, in which Redis' own replicas differ too."""
+    groups = {
+        group.name: (
+            group.last_id,
+            [(each.entry_id, each.consumer or b"") for each in group.pending],
+        )
+        for group in stream.groups
+    }
+    return list(stream.entries.range(0, MAX_ID, len(stream.entries))), stream.last_id, groups

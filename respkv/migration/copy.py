@@ -1,0 +1,188 @@
+"""One-time imports: of files, and of a running server by SCAN. An interrupted one starts over."""
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import IO, Final
+
+from respkv.admin.client import Refused
+from respkv.backup.progress import progress_bar
+from respkv.backup.writer.capacity import EVICTED, EvictionWatch
+from respkv.migration.errors import BadFile, MigrationError
+from respkv.migration.files.aof import files_at, read_commands
+from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
+from respkv.migration.inventory import Inventory
+from respkv.migration.key_reader import KeyReader
+from respkv.migration.server import ALL_SLOTS, Server, time_ms_of
+from respkv.migration.target.batches import Batches, is_position_error
+from respkv.migration.target.deployment import FINISHED, NO_OFFSET, Deployment, Request
+from respkv.migration.target.translation import Translator
+from respkv.migration.target.writes import write_command, write_keys, write_libraries
+from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.wire.run import Argv
+
+INCOMPLETE: Final = (
+    "The import is incomplete: run the same command again, or empty the target with FLUSHALL."
+)
+
+
+class _File:
+    """An open file with a snapshot, commands, or both. What is appended later is not read."""
+
+    def __init__(self, file: IO[bytes], path: Path) -> None:
+        status = os.fstat(file.fileno())
+        self.size = status.st_size
+        self.time_ms = status.st_mtime_ns // 1_000_000
+        self.libraries: list[bytes] = []
+        self._file = file
+        self._name = str(path)
+        first = file.read(1)
+        self._has_snapshot = first not in (b"*", b"#") if first else path.suffix != ".aof"
+        self.commands_at = 0  # known once `records` has ended
+
+    def records(self, unsupported: Unsupported, progressed: Progress) -> Iterator[KeyRecord]:
+        if self._has_snapshot:
+            rdb = RdbFile(self._file, self._name, unsupported)
+            yield from rdb.records(progressed)
+            self.libraries = rdb.libraries
+            self.commands_at = rdb.end if rdb.has_tail else self.size
+
+    def commands(self, progressed: Progress) -> Iterator[Argv]:
+        return read_commands(self._file, self._name, self.commands_at, self.size, progressed)
+
+
+def import_files(
+    paths: list[Path],
+    deployment: Deployment,
+    request: Request,
+    is_dry_run: bool,
+    report: Callable[[Inventory], None],
+) -> Inventory:
+    """Check all files, report what they hold, and then write it.
+
+    Raises:
+        BackupError, Refused: the import failed.
+    """
+    with ExitStack() as resources:
+        try:
+            files = [_opened(each, resources) for path in paths for each in files_at(path)]
+            deployment.check_usable(request)
+            inventory = _inspect(files, deployment, request)
+            if inventory.commands and len(paths) > 1:
+                raise MigrationError("an AOF cannot be combined with others: import RDB files")
+            report(inventory)
+            inventory.check(deployment)
+            if not is_dry_run:
+                with _importing(deployment, request) as batches:
+                    _write(files, batches, inventory, replaces=len(paths) > 1)
+        except BrokenPipeError:
+            raise
+        except OSError as error:
+            raise BadFile(f"cannot read {error.filename or paths[0]}: {error.strerror}") from None
+    return inventory
+
+
+def _opened(path: Path, resources: ExitStack) -> _File:
+    if path.exists() and not path.is_file():
+        raise BadFile(f"{path} is not a regular file, and must be read twice: save it to one")
+    return _File(resources.enter_context(path.open("rb")), path)
+
+
+def _inspect(files: list[_File], deployment: Deployment, request: Request) -> Inventory:
+    inventory = Inventory(request, time_ms_of(deployment.router.call(b"TIME")))
+    with progress_bar("checking", sum([file.size for file in files]), "B") as bar:
+        for file in files:
+            inventory.add(file.records(inventory.unsupported, bar.update))
+            inventory.libraries += len(file.libraries)
+            translator = Translator(deployment, request, inventory.unsupported)
+            for argv in file.commands(bar.update):
+                inventory.commands += bool(translator.translate(argv, file.time_ms))
+    if inventory.commands:  # they may extend a deadline, so every key is written
+        inventory.expired = inventory.expired_ms = 0
+    return inventory
+
+
+def _write(files: list[_File], batches: Batches, inventory: Inventory, replaces: bool) -> None:
+    skipped = Unsupported()  # reported already
+    with progress_bar("importing", sum([file.size for file in files]), "B") as bar:
+        for file in files:
+            write_keys(batches, file.records(skipped, bar.update), inventory.expired_ms, replaces)
+            write_libraries(batches, file.libraries)
+            translator = Translator(batches.deployment, batches.request, skipped)
+            for argv in file.commands(bar.update):
+                writes = translator.translate(argv, file.time_ms)
+                write_command(batches, translator, writes, NO_OFFSET)
+
+
+def import_by_scan(
+    server: Server, deployment: Deployment, request: Request, is_dry_run: bool
+) -> Inventory:
+    """Copy each key as it is when the scan reaches it; return what was copied.
+
+    Raises:
+        BackupError, Refused: the import failed.
+    """
+    inventory = Inventory(request)
+    with closing(KeyReader(server)) as reader:
+        deployment.check_usable(request)
+        counts = reader.databases()
+        for db in list(counts):
+            if deployment.database_for(db, request) is None:
+                inventory.left_out += counts.pop(db)
+        codes = reader.libraries()
+        inventory.libraries = len(codes or ())
+        if codes is None:
+            inventory.unsupported.add("functions, because the source refuses FUNCTION DUMP")
+        if is_dry_run:
+            for records in _scanned(reader, counts, inventory.unsupported):
+                inventory.add(records)
+        inventory.check(deployment)
+        if not is_dry_run:
+            with _importing(deployment, request) as batches:
+                for records in _scanned(reader, counts, inventory.unsupported):
+                    if inventory.unsupported.counts and not request.skips_unsupported:
+                        raise MigrationError(inventory.unsupported.refusal())
+                    inventory.add(records)
+                    write_keys(batches, records, replaces=True)
+                write_libraries(batches, codes or [])
+    return inventory
+
+
+def _scanned(
+    reader: KeyReader, counts: dict[int, int], unsupported: Unsupported
+) -> Iterator[list[KeyRecord]]:
+    with progress_bar("scanning", sum(counts.values()), " keys") as bar:
+        for db in counts:
+            reader.select(db)
+            for keys in reader.scan():
+                records = []
+                for key, (payload, deadline_ms) in reader.dump(keys).items():
+                    if kind := unsupported_kind(payload):
+                        unsupported.add(kind, key)
+                    else:
+                        value = reader.value_of(key, payload)
+                        records.append((db, key, value, deadline_ms, len(payload)))
+                yield records
+                bar.update(len(keys))
+
+
+@contextmanager
+def _importing(deployment: Deployment, request: Request) -> Iterator[Batches]:
+    """Open the import, without the keys of an unfinished run; close it unless the body fails."""
+    deployment.check_usable(request)  # again: checking the source may have taken minutes
+    batches, evictions = Batches(deployment, ALL_SLOTS, request), EvictionWatch(deployment.router)
+    is_repeat = any([position.writer for position in batches.open()])
+    try:
+        if is_repeat:
+            batches.start_over()
+        yield batches
+        batches.flush()
+        if evictions.has_evicted():
+            raise MigrationError(EVICTED)
+        deployment.end(FINISHED)
+    except BaseException as error:
+        if isinstance(error, Refused) and is_position_error(error):
+            batches.check_open()
+        error.add_note(INCOMPLETE)
+        raise

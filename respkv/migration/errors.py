@@ -1,0 +1,29 @@
+"""Errors of the migration tools. Each message names the cause and the next step."""
+
+from typing import Final
+
+from respkv.backup.errors import BackupError
+
+SHOWN_BYTES: Final = 100
+
+
+class MigrationError(BackupError):
+    """An import, an export or a comparison cannot continue."""
+
+
+class BadFile(MigrationError):
+    """A file is corrupt, or has a format that respkv does not read."""
+
+
+class ServerUnavailable(MigrationError):
+    """A server that was named by its URL does not respond, or cannot serve yet."""
+
+
+def shown(key: bytes) -> str:
+    """Return a key in quotes, shortened, and with control characters escaped."""
+    start = key[:SHOWN_BYTES]
+    try:
+        text = repr(start.decode())
+    except UnicodeDecodeError:
+        text = repr(start)[1:]
+    return text + "..." * (len(key) > SHOWN_BYTES)

@@ -1,0 +1,103 @@
+"""`respkv export`: replays a history as a restore does, and writes it as an RDB file."""
+
+import gc
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO
+
+from respkv.admin.formatting import plural
+from respkv.admin.target import Target
+from respkv.backup.capture.base import create_backup
+from respkv.backup.catalog import read_catalog
+from respkv.backup.history.cut import Cut, replay
+from respkv.backup.history.source import History
+from respkv.backup.history.stored import StoredHistories
+from respkv.backup.progress import progress_bar
+from respkv.backup.store import open_store
+from respkv.keyspace.rdb.file_writer import NeedsDialect, RdbWriter
+from respkv.log.filesystem import RealFileSystem
+from respkv.migration.errors import MigrationError, shown
+
+
+@dataclass
+class Exported:
+    """What a file holds."""
+
+    keys: int
+    libraries: int
+    version: int
+    bytes: int
+    warnings: list[str] = field(default_factory=list)
+
+
+def current_history(seed: Target, timeout: float, resources: ExitStack) -> tuple[History, Cut]:
+    """Copy a running deployment into a temporary backup, which lasts until `resources` closes."""
+    store = open_store(resources.enter_context(tempfile.TemporaryDirectory(prefix="respkv-")))
+    create_backup(store, seed, timeout, is_temporary=True)
+    history, cut = StoredHistories(store, read_catalog(store), resources).latest(False)
+    history.origin, history.warnings = f"{seed.host}:{seed.port}", []
+    return history, cut
+
+
+def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | None) -> Exported:
+    """Write the state at a cut, with one partition in memory at a time.
+
+    Raises:
+        BackupError: the history cannot be replayed, or the data needs a dialect.
+    """
+    writer, is_importing = RdbWriter(file, dialect), False
+    with progress_bar("exporting", None, " keys") as bar:
+        for partition in history.partitions:
+            keyspace, offset_ms = replay(history, partition, cut), partition.log_range.offset_ms
+            is_importing |= bool(keyspace.imports.positions)
+            writer.add_libraries(keyspace)
+            try:
+                for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
+                    bar.update(count)
+            except NeedsDialect as error:
+                raise MigrationError(
+                    f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "
+                    "have different formats: add --for redis or --for valkey"
+                ) from None
+            del keyspace
+            gc.collect()
+    writer.finish()
+    exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
+    exported.warnings += history.warnings
+    if is_importing:
+        exported.warnings.append("At that moment an import was unfinished, so keys may be missing.")
+    if writer.reduced_streams:
+        exported.warnings.append(
+            f"The state of IDMP or XNACK is lost in {plural(writer.reduced_streams, 'stream')}; "
+            "--for redis keeps it."
+        )
+    return exported
+
+
+@contextmanager
+def new_file(path: Path, replaces: bool) -> Iterator[IO[bytes]]:
+    """Open a file that only its owner can read, and that gets its name once it is durable.
+
+    Raises:
+        MigrationError: the file exists, or cannot be written.
+    """
+    if path.exists() and not (replaces and path.is_file()):
+        remedy = ", or replace it with --force" * path.is_file()
+        raise MigrationError(f"{path} exists: name a new file{remedy}")
+    temporary = ""
+    try:
+        descriptor, temporary = tempfile.mkstemp(".tmp", f"{path.name}.", path.parent)
+        with open(descriptor, "w+b") as file:
+            yield file
+            os.fsync(descriptor)
+        os.replace(temporary, path)
+        RealFileSystem().sync_directory(str(path.parent))
+    except OSError as error:
+        raise MigrationError(f"cannot write {path}: {error.strerror}") from None
+    finally:
+        with suppress(OSError):
+            os.remove(temporary)

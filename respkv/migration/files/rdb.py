@@ -1,0 +1,238 @@
+"""Reads an RDB file key by key. Memory is bounded by the largest value, not by the file."""
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from typing import IO, Final, TypeAlias
+
+from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb import file_format as opcodes
+from respkv.keyspace.rdb.file_format import (
+    CHECKSUM_BYTES,
+    CHECKSUM_VERSION,
+    HEADER_BYTES,
+    version_in,
+)
+from respkv.keyspace.rdb.payload import crc64
+from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.values import LIST, STRING, ZSET_2, Neutral, read_value
+from respkv.keyspace.rdb.versions import is_known, is_valkey
+from respkv.migration.errors import BadFile, shown
+from respkv.migration.unsupported import (
+    ARRAY,
+    MODULE,
+    Unsupported,
+    skip_module,
+    skip_module_items,
+    skip_value,
+)
+
+WINDOW_BYTES: Final = 1 << 20
+# A larger file's checksum is verified first, because a corrupt length could ask for all of it.
+DIAGNOSED_BYTES_MAX: Final = 8 << 20
+
+# Database, key, value, deadline (Unix milliseconds, or 0), and the size of the encoded value
+KeyRecord: TypeAlias = tuple[int, bytes, Neutral, int, int]
+Progress: TypeAlias = Callable[[int], object]  # takes the bytes read since the last call
+
+_REMEDY: Final = "Copy the file again, or let the server write a new one with BGSAVE"
+_COMPRESSORS: Final = {
+    b"\x1f\x8b": "gzip",
+    b"\x28\xb5\x2f\xfd": "zstd",
+    b"\xfd7zXZ": "xz",
+    b"BZh": "bzip2",
+    b"\x04\x22\x4d\x18": "lz4",
+    b"PK\x03\x04": "zip",
+}
+_PREAMBLE: Final = re.compile(rb"aof-(preamble|base)\xc0\x01")  # commands may follow the checksum
+_END_MARK: Final = re.compile(rb"[0-9a-f]{40}")  # `redis-cli --rdb -` leaves it in its output
+_TYPES: Final = frozenset((*range(6), *range(9, 28)))
+_VALKEY_TYPE_MAX: Final = 22
+_IGNORED_NUMBERS: Final = {opcodes.IDLE: 1, opcodes.DATABASE_SIZES: 2, opcodes.SLOT_SIZES: 3}
+
+
+class RdbFile:
+    """One pass over a seekable file. The attributes are complete once `records` has ended.
+
+    Raises:
+        BadFile: in the constructor for a bad header, and in `records` for all else.
+    """
+
+    def __init__(self, file: IO[bytes], name: str, unsupported: Unsupported) -> None:
+        self.libraries: list[bytes] = []  # their code
+        self.stream_db = 0  # that is selected in the replication stream after this snapshot
+        self.end = 0  # the offset after the checksum
+        self._file = file
+        self._name = name
+        self._unsupported = unsupported
+        self._size = file.seek(0, os.SEEK_END)
+        self.version = _version_of(self._read(0, HEADER_BYTES), name)
+        if self._size > HEADER_BYTES + 40 and _END_MARK.fullmatch(self._read(self._size - 40, 40)):
+            self._size -= 40
+        self._window_at = 0
+        self._checksum = 0  # of the bytes before the window
+        self._db = 0
+        self._deadline_ms = 0  # of the next key
+
+    @property
+    def has_tail(self) -> bool:
+        """Whether bytes follow the checksum, as the commands do in an AOF with a preamble."""
+        return self.end < self._size
+
+    def records(self, progressed: Progress) -> Iterator[KeyRecord]:
+        """Yield the keys that respkv has a type for."""
+        if self._size > DIAGNOSED_BYTES_MAX:
+            self._verify_whole_file()
+        reader = Reader(self._read(0, WINDOW_BYTES))
+        reader.at = HEADER_BYTES
+        while not self.end:
+            start, key = reader.at, None
+            try:
+                kind = reader.byte()
+                if kind >= opcodes.KEY_METADATA:
+                    self._read_opcode(reader, kind)
+                    continue
+                key = reader.string()
+                value = (
+                    ("string", reader.string())
+                    if kind == STRING
+                    else self._read_value(reader, kind, key, start)
+                )
+            except BadDataFormat:
+                reader = self._next_window(reader, start, key)
+                progressed(start)
+                continue
+            if value is not None:
+                yield self._db, key, value, self._deadline_ms, reader.at - start
+            self._deadline_ms = 0
+        progressed(reader.at)
+
+    def _read(self, offset: int, size: int) -> bytes:
+        self._file.seek(offset)
+        size = min(size, self._size - offset)
+        data = self._file.read(size)
+        if len(data) < size:
+            raise BadFile(f"{self._name} has shrunk while it was read: import a copy of it")
+        return data
+
+    def _next_window(self, reader: Reader, start: int, key: bytes | None) -> Reader:
+        """Return a window that begins with the record at `start`, if that only lacked bytes."""
+        offset = self._window_at + start
+        record = f"the {'record' if key is None else f'key {shown(key)}'} at offset {offset:,}"
+        if not reader.wanted:
+            raise BadFile(f"{self._name} is corrupt: {record} is malformed. {_REMEDY}") from None
+        wanted = reader.wanted - start
+        if offset + wanted > self._size:
+            raise BadFile(
+                f"{self._name} is truncated, or has a corrupt length: {record} needs at least "
+                f"{wanted:,} bytes, and the file ends after {self._size - offset:,}. {_REMEDY}"
+            ) from None
+        self._checksum = crc64(memoryview(reader.data)[:start], self._checksum)
+        self._window_at = offset
+        return Reader(self._read(offset, max(wanted, 2 * (reader.size - start)) + WINDOW_BYTES))
+
+    def _read_value(self, reader: Reader, kind: int, key: bytes, start: int) -> Neutral | None:
+        is_valid = kind <= _VALKEY_TYPE_MAX or not is_valkey(self.version)
+        if is_valid and kind in _TYPES:
+            if LIST <= kind <= ZSET_2 and reader.data[reader.at : reader.at + 1] == b"\0":
+                reader.at += 1  # bugs of old servers left empty containers, which Redis skips too
+                return None
+            return read_value(reader, kind, self.version)
+        if is_valid and kind in (MODULE, ARRAY):
+            self._unsupported.add(skip_value(reader, kind), key)
+            return None
+        raise BadFile(
+            f"{self._name} has the unknown type {kind} for the key {shown(key)} at offset "
+            f"{self._window_at + start:,}. If the file is not corrupt, delete that key at the "
+            "source, and save again"
+        )
+
+    def _read_opcode(self, reader: Reader, opcode: int) -> None:
+        """Read one record. It is read again if the window ends in it, so change state last."""
+        if opcode == opcodes.DEADLINE_MS:
+            self._deadline_ms = max(1, int.from_bytes(reader.take(8), "little", signed=True))
+        elif opcode == opcodes.DEADLINE_SECONDS:
+            self._deadline_ms = max(1, 1000 * int.from_bytes(reader.take(4), "little", signed=True))
+        elif opcode == opcodes.FREQUENCY:
+            reader.byte()
+        elif opcode in _IGNORED_NUMBERS:
+            for _ in range(_IGNORED_NUMBERS[opcode]):
+                reader.length()
+        elif opcode == opcodes.SELECT:
+            self._db = reader.length()
+        elif opcode == opcodes.AUXILIARY:
+            name, value = reader.strings(2)
+            if name == b"repl-stream-db" and value.isdigit():
+                self.stream_db = int(value[:10])
+        elif opcode == opcodes.FUNCTION:
+            self.libraries.append(reader.string())
+        elif opcode == opcodes.END:
+            self._read_end(reader)
+        else:
+            self._read_unsupported(reader, opcode)
+
+    def _read_unsupported(self, reader: Reader, opcode: int) -> None:
+        where = f"at offset {self._window_at + reader.at - 1:,}"
+        if opcode == opcodes.FUNCTION_BEFORE_RELEASE:
+            raise BadFile(
+                f"{self._name} has a function of a release candidate of Redis 7.0 {where}: run "
+                "FUNCTION FLUSH at the source, and save again"
+            )
+        if opcode == opcodes.SLOT_IMPORT and is_valkey(self.version):
+            raise BadFile(
+                f"{self._name} has an unfinished slot migration {where}: let it end, and save again"
+            )
+        if opcode == opcodes.MODULE_STATE:
+            self._unsupported.add(f"the state of the module type {skip_module(reader)}")
+            return
+        for _ in range(reader.count()):
+            reader.take(4)  # the class of the metadata
+            skip_module_items(reader)
+        self._unsupported.add("metadata that modules have attached to keys")
+
+    def _read_end(self, reader: Reader) -> None:
+        if self.version >= CHECKSUM_VERSION:
+            offset = self._window_at + reader.at
+            computed = crc64(memoryview(reader.data)[: reader.at], self._checksum)
+            self._verify(reader.take(CHECKSUM_BYTES), computed, offset)
+        self.end = self._window_at + reader.at
+
+    def _verify_whole_file(self) -> None:
+        if self.version < CHECKSUM_VERSION or _PREAMBLE.search(self._read(0, 512)):
+            return
+        offset = self._size - CHECKSUM_BYTES
+        if self._read(offset - 1, 1)[0] != opcodes.END:
+            raise BadFile(
+                f"{self._name} is truncated: it ends at offset {self._size:,} without an end "
+                f"marker. {_REMEDY}"
+            )
+        computed = 0
+        for at in range(0, offset, WINDOW_BYTES):
+            computed = crc64(self._read(at, min(WINDOW_BYTES, offset - at)), computed)
+        self._verify(self._read(offset, CHECKSUM_BYTES), computed, offset)
+
+    def _verify(self, stored: bytes, computed: int, offset: int) -> None:
+        if int.from_bytes(stored, "little") not in (0, computed):
+            raise BadFile(
+                f"{self._name} is corrupt: the checksum at offset {offset:,} does not match its "
+                f"content. {_REMEDY}"
+            )
+
+
+def _version_of(header: bytes, name: str) -> int:
+    version = version_in(header)
+    if version is None:
+        for magic, program in _COMPRESSORS.items():
+            if header.startswith(magic):
+                raise BadFile(f"{name} is compressed with {program}: decompress it first")
+        raise BadFile(
+            f"{name} is neither an RDB nor an AOF file: it "
+            + (f"begins with {shown(header)}" if header else "is empty")
+            + ". Name the dump.rdb or the appendonlydir of a Redis or Valkey server"
+        )
+    if not (version and is_known(version)):
+        raise BadFile(
+            f"{name} has the unknown RDB version {version}. This release reads the files of Redis "
+            "up to 8.8 and Valkey up to 9.1: upgrade respkv"
+        )
+    return version

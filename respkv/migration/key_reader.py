@@ -1,0 +1,152 @@
+"""Reads the keys of any server or cluster with SCAN and DUMP."""
+
+from collections.abc import Iterator
+from typing import Any, Final, TypeAlias
+
+from hiredis import ReplyError
+
+from respkv.admin.client import Refused, RespClient, pack_command
+from respkv.backup.writer.pipeline import Address
+from respkv.cluster.info_parser import parse_info_value
+from respkv.errors import CommandError
+from respkv.keyspace.rdb.functions import load_libraries
+from respkv.keyspace.rdb.payload import body_bytes, version_of
+from respkv.keyspace.rdb.values import Neutral, load_value
+from respkv.keyspace.slots import slot_of
+from respkv.migration.errors import MigrationError, shown
+from respkv.migration.server import Server, time_ms_of
+
+SCAN_KEYS: Final = 500
+
+Dumped: TypeAlias = tuple[bytes, int]  # a DUMP payload, and the deadline in Unix ms or 0
+
+
+class KeyReader:
+    """Connections to all masters. Every method raises like `Server.explaining`.
+
+    Without `has_absolute_deadlines`, a deadline is computed from PTTL, and is slightly late.
+    """
+
+    def __init__(self, server: Server) -> None:
+        self.server = server
+        self._shards = server.shards()
+        self.has_absolute_deadlines = server.has_absolute_deadlines(self._shards[0].address)
+        self._clients: dict[Address, RespClient] = {}
+        self._db = 0
+        self._is_empty = False
+        self._masters = {
+            slot: shard.address
+            for shard in self._shards
+            for slot, is_served in enumerate(shard.slots)
+            if is_served
+        }
+
+    def close(self) -> None:
+        """Close all connections."""
+        while self._clients:
+            self._clients.popitem()[1].close()
+
+    def databases(self) -> dict[int, int]:
+        """Return about how many keys each non-empty database has."""
+        counts: dict[int, int] = {}
+        for shard in self._shards:
+            self._run(shard.address, [(b"DBSIZE",)])  # a follower catches up for it, not for INFO
+            for name, value in self.server.info(shard.address, "keyspace").items():
+                if name.startswith("db") and (keys := int(parse_info_value(value)["keys"])):
+                    counts[int(name[2:])] = counts.get(int(name[2:]), 0) + keys
+        return counts
+
+    def select(self, db: int) -> None:
+        """Select the database for the calls below. One that the server lacks is empty."""
+        self._is_empty = db != 0 and db not in self.databases()
+        self.close()
+        self._db = 0 if self._is_empty else db
+
+    def scan(self) -> Iterator[list[bytes]]:
+        """Yield all keys in groups. As with SCAN, a key may come twice."""
+        for shard in () if self._is_empty else self._shards:
+            cursor = None
+            while cursor != b"0":
+                command = b"SCAN", cursor or b"0", b"COUNT", SCAN_KEYS
+                ((cursor, keys),) = self._run(shard.address, [command])
+                if keys:
+                    yield keys
+        if self.server.shards() != self._shards:
+            raise MigrationError(
+                f"slots of {self.server.name} have changed their master during the scan, which may "
+                "have missed keys: run the command again"
+            )
+
+    def dump(self, keys: list[bytes]) -> dict[bytes, Dumped]:
+        """Return those of the keys that exist."""
+        found: dict[bytes, Dumped] = {}
+        names = b"DUMP", b"PEXPIRETIME" if self.has_absolute_deadlines else b"PTTL"
+        for address, own in self._by_master(keys).items():
+            commands = [(name, key) for name in names for key in own]
+            *replies, time = self._run(address, [*commands, (b"TIME",)])
+            base_ms = 0 if self.has_absolute_deadlines else time_ms_of(time)
+            for key, payload, ms in zip(own, replies, replies[len(own) :], strict=False):
+                if payload is not None and ms != -2:
+                    found[key] = payload, 0 if ms == -1 else base_ms + ms
+        return found
+
+    def missing(self, keys: list[bytes]) -> list[bytes]:
+        """Return those of the keys that do not exist."""
+        absent = list(keys) if self._is_empty else []
+        for address, own in self._by_master(keys).items():
+            replies = self._run(address, [(b"EXISTS", key) for key in own])
+            absent += [key for key, count in zip(own, replies, strict=True) if not count]
+        return absent
+
+    def now_ms(self) -> int:
+        """Return the latest time of the masters' clocks."""
+        return max([time_ms_of(*self._run(each.address, [(b"TIME",)])) for each in self._shards])
+
+    def libraries(self) -> list[bytes] | None:
+        """Return the code of the function libraries; None if the server does not reveal them."""
+        codes: list[bytes] = []
+        for shard in self._shards if self.has_absolute_deadlines else ():  # both came with 7.0
+            with self.server.explaining():
+                try:
+                    payload: Any = self._client(shard.address).call("FUNCTION", "DUMP")
+                    codes += load_libraries(payload)
+                except (Refused, CommandError):
+                    return None
+        return list(dict.fromkeys(codes))
+
+    def value_of(self, key: bytes, payload: bytes) -> Neutral:
+        """Decode a payload of this server."""
+        try:
+            return load_value(payload, body_bytes(payload), version_of(payload))
+        except CommandError:
+            raise MigrationError(
+                f"the key {shown(key)} of {self.server.name} has type {payload[0]} of RDB version "
+                f"{version_of(payload)}, which this release cannot read: upgrade respkv"
+            ) from None
+
+    def _by_master(self, keys: list[bytes]) -> dict[Address, list[bytes]]:
+        if self._is_empty:
+            return {}
+        if len(self._shards) == 1:
+            return {self._shards[0].address: keys}
+        groups: dict[Address, list[bytes]] = {}
+        for key in keys:
+            groups.setdefault(self._masters[slot_of(key)], []).append(key)
+        return groups
+
+    def _client(self, address: Address) -> RespClient:
+        if address not in self._clients:
+            self._clients[address] = self.server.connect(address)
+            if self._db:
+                self._clients[address].call("SELECT", str(self._db))
+        return self._clients[address]
+
+    def _run(self, address: Address, commands: list[Any]) -> list[Any]:
+        with self.server.explaining():
+            client = self._client(address)
+            client.send(b"".join(map(pack_command, commands)))
+            replies = [client.receive() for _ in commands]
+            for reply in replies:
+                if type(reply) is ReplyError:
+                    raise Refused(str(reply))
+        return replies

@@ -1,0 +1,1 @@
+"""Follows a running server as its replica, and cuts over."""

@@ -1,0 +1,185 @@
+"""`respkv import --finish`: catch up, pause the source's writes, drain, compare, close the import."""
+
+import time
+from contextlib import closing, nullcontext, suppress
+from dataclasses import dataclass
+from typing import Final
+
+from respkv.admin.client import pack_command
+from respkv.backup.writer.pipeline import Pipeline
+from respkv.migration.compare import DEADLINE, ONLY_IN_SECOND, Comparison, Difference
+from respkv.migration.errors import MigrationError
+from respkv.migration.key_reader import KeyReader
+from respkv.migration.live.follower import Report, client_name
+from respkv.migration.live.followers import Followers, checked_shards
+from respkv.migration.live.pause import pause_writes, paused_writes
+from respkv.migration.server import Server, slot_ranges
+from respkv.migration.target.deployment import FINISHED, Deployment, Position, Request
+
+POLL_SECONDS: Final = 0.01
+CAUGHT_UP_SECONDS: Final = 1.0  # writes are paused only once the lag is below this
+PAUSE_HOURS: Final = 24  # a client that was not switched must not write to the source unnoticed
+DIFFERENCES_SHOWN: Final = 10
+
+
+@dataclass
+class CutoverOptions:
+    """`timeout` is how many seconds the source may be paused while the stream drains."""
+
+    pauses: bool
+    compares: bool
+    timeout: float
+
+
+@dataclass
+class Outcome:
+    """How long writes were paused until clients could switch, and for what."""
+
+    drain_seconds: float = 0.0
+    compare_seconds: float = 0.0
+    compared_keys: int | None = None
+
+
+class Cutover:
+    """Finishes an import that another process follows; if none does, this one follows."""
+
+    def __init__(
+        self, server: Server, deployment: Deployment, request: Request, report: Report
+    ) -> None:
+        self._server = server
+        self._deployment = deployment
+        self._request = request
+        self._report = report
+        self._followers: Followers | None = None
+        self._shards = checked_shards(server, deployment, request)
+        self._layout = [
+            (slot_ranges(shard.slots).encode(), deployment.partitions_of(shard.slots))
+            for shard in self._shards
+        ]
+
+    def close(self) -> None:
+        """Stop following."""
+        if self._followers is not None:
+            self._followers.close()
+
+    def run(self, options: CutoverOptions) -> Outcome:
+        """Return once clients may switch.
+
+        Raises:
+            BackupError, Refused: they must not switch, and the source accepts writes again.
+        """
+        self._catch_up()
+        outcome, began = Outcome(), time.monotonic()
+        with paused_writes(self._server, self._shards) if options.pauses else nullcontext():
+            if options.pauses:
+                self._report("paused", "writes are paused at the source", {})
+            if options.compares:
+                self._drain(options.timeout)
+                drained = time.monotonic()
+                outcome.compared_keys = self._compare()
+                outcome.compare_seconds = time.monotonic() - drained
+            if options.pauses:
+                pause_writes(self._server, self._shards, PAUSE_HOURS * 3_600_000)
+            self._drain(options.timeout)  # the short pause may have lapsed
+            self._check_masters()
+            self._deployment.end(FINISHED)
+        outcome.drain_seconds = time.monotonic() - began - outcome.compare_seconds
+        return outcome
+
+    def _catch_up(self) -> None:
+        while True:
+            self._check_masters()
+            if self._followers is None and not self._is_followed():
+                self._followers = Followers(
+                    self._server, self._deployment, self._request, self._report
+                )
+            if self._reaches_source(CAUGHT_UP_SECONDS):
+                return
+            if self._followers is None:
+                message = "waiting for the running import to catch up"
+                self._report("status", message, {"phase": "waiting"})
+
+    def _check_masters(self) -> None:
+        if self._server.shards() != self._shards:
+            raise MigrationError("the source's masters have changed: run the command again")
+
+    def _is_followed(self) -> bool:
+        name = f" name={client_name(self._deployment)} ".encode()
+        with suppress(MigrationError):
+            lists = [self._server.call(each.address, "CLIENT", "LIST") for each in self._shards]
+            return any([name in clients for clients in lists])
+        return False
+
+    def _drain(self, seconds: float) -> None:
+        if not self._reaches_source(seconds):
+            raise MigrationError(
+                f"the target has not received the last writes within {seconds:g} s: check the "
+                "running import, and run the command again"
+            )
+
+    def _reaches_source(self, seconds: float) -> bool:
+        """Return whether all partitions commit, in time, what the source has written until now."""
+        deadline = time.monotonic() + seconds
+        infos = [self._server.info(shard.address, "replication") for shard in self._shards]
+        for info, (shard, partitions) in zip(infos, self._layout, strict=True):
+            if info["role"] != "master":
+                raise MigrationError(
+                    "the source is a replica, and cannot pause its master's writes: give the URL "
+                    f"of the master, {info.get('master_host')}:{info.get('master_port')}"
+                )
+            for partition in partitions:
+                while not _is_at(self._deployment.state(partition).positions.get(shard), info):
+                    if time.monotonic() > deadline:
+                        return False
+                    if self._followers is None:
+                        time.sleep(POLL_SECONDS)
+                    else:
+                        self._followers.watch(POLL_SECONDS)
+        return True
+
+    def _compare(self) -> int:
+        """Return how many keys both sides have; raise MigrationError if they differ."""
+        deployment, only_db = self._deployment, self._request.only_db
+        pair = None if only_db is None else (only_db, 0 if deployment.is_cluster_mode else only_db)
+        node = deployment.seed.peer(*deployment.router.nodes[0])
+        differences: list[Difference] = []
+        corrections = Pipeline(deployment.router)
+        with (
+            closing(KeyReader(self._server)) as source,
+            closing(KeyReader(Server(node))) as target,
+        ):
+            comparison = Comparison(source, target, self._request.skips_unsupported)
+            for each in comparison.differences(pair):
+                if source.has_absolute_deadlines or not _is_late_deadline(each):
+                    differences.append(each)
+                    if len(differences) == DIFFERENCES_SHOWN:
+                        break
+                    continue
+                db = each.db if pair is None else pair[1]
+                commands = (b"SELECT", db), (b"PEXPIREAT", each.key, each.deadlines_ms[0] or 1)
+                corrections.add(each.key, b"".join(map(pack_command, commands)), 2)
+        corrections.flush()
+        deployment.close()  # its connections have other databases selected
+        if differences:
+            listed = "; ".join([each.describe("the source", "the target") for each in differences])
+            raise MigrationError(
+                f"the two sides differ: {listed}. If a client has written to the target, empty it "
+                "with FLUSHALL, and import again"
+            )
+        return comparison.keys
+
+
+def _is_at(stored: bytes | None, info: dict[str, str]) -> bool:
+    if stored is None:
+        return False
+    position = Position.decode(stored)
+    is_same_history = position.replication_id == info.get("master_replid", position.replication_id)
+    return is_same_history and position.offset >= int(info["master_repl_offset"])
+
+
+def _is_late_deadline(difference: Difference) -> bool:
+    """Return whether a relative TTL explains the difference: it counts from the command's arrival."""
+    source_ms, target_ms = difference.deadlines_ms
+    if difference.kind == ONLY_IN_SECOND:
+        return target_ms > 0
+    return difference.kind == DEADLINE and 0 < source_ms < target_ms

@@ -1,0 +1,257 @@
+"""Keeps the target equal to one shard of the source, through restarts and failovers of both."""
+
+import tempfile
+import threading
+from collections.abc import Callable
+from contextlib import closing
+from typing import IO, Any, Final, TypeAlias
+
+from respkv.admin.client import Refused
+from respkv.backup.writer.capacity import EVICTED, EvictionWatch
+from respkv.migration.command_stream import CommandStream
+from respkv.migration.errors import MigrationError, ServerUnavailable
+from respkv.migration.files.rdb import RdbFile
+from respkv.migration.inventory import Inventory
+from respkv.migration.live.link import Link
+from respkv.migration.server import Server, Shard
+from respkv.migration.target.batches import ROUND_BYTES, Batches, is_position_error, resharded
+from respkv.migration.target.deployment import NO_OFFSET, Deployment, Position, Request
+from respkv.migration.target.translation import Translator
+from respkv.migration.target.writes import write_command, write_keys, write_libraries
+from respkv.migration.unsupported import Unsupported
+
+RETRY_SECONDS: Final = 0.5
+IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open
+ROUND_SECONDS: Final = 0.02  # between rounds without a backlog: each costs every partition an entry
+EVICTION_CHECK_MS: Final = 5_000
+
+PHASES: Final = ("connecting", "receiving", "checking", "loading", "following")
+CONNECTING, RECEIVING, CHECKING, LOADING, FOLLOWING = PHASES
+
+Report: TypeAlias = Callable[[str, str, dict[str, Any]], None]  # an event, its text, its fields
+
+
+def client_name(deployment: Deployment) -> str:
+    """Return the name by which the source lists the followers that write into a deployment."""
+    return f"respkv-import:{deployment.id}"
+
+
+class Follower:
+    """Runs in one thread; others may read its attributes, and call `lag` and `stop`."""
+
+    def __init__(
+        self, server: Server, shard: Shard, deployment: Deployment, request: Request, report: Report
+    ) -> None:
+        self.phase = CONNECTING
+        self.phase_bytes = 0  # of the snapshot, that this phase has processed
+        self.snapshot_bytes = 0  # known once it is received
+        self.commands = 0  # that were applied since the last synchronization
+        self._server = server
+        self._shard = shard
+        self._deployment = deployment
+        self._request = request
+        self._report = report
+        self._batches = Batches(deployment, shard.slots, request)
+        self._may_have_keys = False  # the target, of this shard
+        self._evictions = EvictionWatch(deployment.router)
+        self._stopped = threading.Event()
+        self._link: Link | None = None
+        self._oldest_ms = 0  # the arrival of the first command that is not committed; 0: none
+
+    def lag(self) -> tuple[int, int]:
+        """Return the milliseconds and bytes by which the target is behind the received stream."""
+        link, oldest_ms = self._link, self._oldest_ms
+        if link is None:
+            return 0, 0
+        behind = max(0, link.received - max(link.acknowledged, link.offset))
+        return link.now_ms() - oldest_ms if oldest_ms else 0, behind
+
+    def stop(self) -> None:
+        """Make `run` return soon."""
+        self._stopped.set()
+        if link := self._link:
+            link.interrupt()
+
+    def inspect(self) -> None:
+        """Fetch a snapshot and check it, without writing."""
+        with closing(self._connect()) as link, tempfile.TemporaryFile() as file:
+            link.synchronize("", NO_OFFSET)
+            self._receive_snapshot(link, file)
+
+    def run(self) -> None:
+        """Follow the shard until `stop` is called.
+
+        Raises:
+            BackupError, Refused: the import cannot continue, or has ended.
+        """
+        try:
+            self._follow_repeatedly()
+        finally:
+            if self._batches.is_open and not self._may_have_keys:
+                self._batches.withdraw()
+
+    def _follow_repeatedly(self) -> None:
+        problem = ""
+        while not self._stopped.is_set():
+            try:
+                self._follow()
+            except ServerUnavailable as error:
+                is_new = self.phase != CONNECTING or str(error) != problem
+                problem = str(error)
+                if is_new and not self._stopped.is_set():
+                    self._event("disconnected", f"{problem}; trying again")
+                if self._batches.is_open:
+                    self._deployment.close()  # replies may be outstanding
+                    self._batches.check_open()
+            except Refused as refusal:
+                if not is_position_error(refusal):
+                    raise
+                self._batches.check_open()  # if it is, the target has lost unsynced writes
+            self.phase, self._link, self._oldest_ms = CONNECTING, None, 0
+            self._stopped.wait(RETRY_SECONDS)
+
+    def _event(self, event: str, message: str, **fields: Any) -> None:
+        self._report(event, message, {"source": self._name, **fields})
+
+    @property
+    def _name(self) -> str:
+        return "{}:{}".format(*self._shard.address)
+
+    def _connect(self) -> Link:
+        current = [each for each in self._server.shards() if each.slots == self._shard.slots]
+        if not current:
+            raise resharded()
+        self._shard = current[0]
+        self._link = Link(self._server, self._shard.address, client_name(self._deployment))
+        return self._link
+
+    def _follow(self) -> None:
+        """Synchronize, and apply the stream for as long as the connection lasts."""
+        batches = self._batches
+        with closing(self._connect()) as link:
+            positions = batches.open()
+            self._may_have_keys |= any(
+                [each.writer not in ("", batches.writer) for each in positions]
+            )
+            first = min(positions, key=lambda each: each.offset)
+            if first.offset == NO_OFFSET:
+                first = Position(self._request, "")
+            if not link.synchronize(first.replication_id, first.offset):
+                if first.replication_id:
+                    self._event(
+                        "full-sync",
+                        f"{self._name} cannot continue at offset {first.offset:,}, so all its keys "
+                        "are copied again: it has restarted, or its repl-backlog-size is too small",
+                    )
+                self._load_snapshot(link)
+            elif all([_is_in_history(each, first, link) for each in positions]):
+                self._event("resumed", f"continuing {self._name} at offset {first.offset:,}")
+                batches.stream_db = first.stream_db
+                link.start_stream()
+            else:
+                batches.forget_offsets()
+                return
+            batches.replication_id, batches.offset = link.replication_id, link.offset
+            batches.flush()
+            link.acknowledged = link.offset
+            self._apply_stream(link)
+
+    def _begin(self, phase: str) -> None:
+        self.phase, self.phase_bytes = phase, 0
+
+    def _progressed(self, size: int) -> None:
+        self.phase_bytes += size
+
+    def _receive_snapshot(self, link: Link, file: IO[bytes]) -> None:
+        self._begin(RECEIVING)
+        self._oldest_ms, self.snapshot_bytes = link.now_ms(), 0
+        link.receive_snapshot(file, self._progressed)
+        link.start_stream()
+        self.snapshot_bytes = self.phase_bytes
+        self._begin(CHECKING)
+        inventory = Inventory(self._request)
+        rdb = RdbFile(file, f"the snapshot of {self._name}", inventory.unsupported)
+        inventory.add(rdb.records(self._progressed))
+        inventory.libraries = len(rdb.libraries)
+        message = f"the snapshot of {self._name} holds:\n{inventory.describe()}"
+        self._event("snapshot", message, **inventory.fields())
+        inventory.check(self._deployment)
+
+    def _load_snapshot(self, link: Link) -> None:
+        batches = self._batches
+        with tempfile.TemporaryFile() as file:
+            self._receive_snapshot(link, file)
+            self._begin(LOADING)
+            if self._may_have_keys:
+                batches.start_over()
+                if all(batches.slots):  # in a cluster, the other masters' functions are there too
+                    self._deployment.router.call(b"FUNCTION", b"FLUSH")
+            self._may_have_keys = True
+            rdb = RdbFile(file, f"the snapshot of {self._name}", Unsupported())
+            write_keys(batches, rdb.records(self._progressed))
+        write_libraries(batches, rdb.libraries)
+        batches.stream_db = rdb.stream_db
+        self._check_evictions()
+
+    def _check_evictions(self) -> None:
+        if self._evictions.has_evicted():
+            self._batches.forget_offsets()  # the next run must copy the lost keys again
+            raise MigrationError(EVICTED)
+
+    def _apply_stream(self, link: Link) -> None:
+        batches, stream, unsupported = self._batches, CommandStream(link.offset), Unsupported()
+        translator = Translator(self._deployment, self._request, unsupported)
+        translator.db = batches.stream_db
+        self._begin(FOLLOWING)
+        self.commands = 0
+        checked_ms = link.now_ms()
+        while not self._stopped.is_set():
+            chunks = link.spool.take(4 * ROUND_BYTES, IDLE_SECONDS)
+            self._oldest_ms = chunks[0][0] if chunks else 0
+            for time_ms, data in chunks:
+                self._apply(stream, translator, unsupported, time_ms, data)
+            if translator.is_in_transaction:
+                continue
+            if chunks:
+                batches.flush()
+                link.acknowledged = batches.offset
+            elif not batches.check_open():
+                return
+            if link.now_ms() - checked_ms > EVICTION_CHECK_MS:
+                self._check_evictions()
+                checked_ms = link.now_ms()
+            if link.received - batches.offset < ROUND_BYTES:
+                self._oldest_ms = link.now_ms() if link.received > batches.offset else 0
+                self._stopped.wait(ROUND_SECONDS)
+
+    def _apply(
+        self,
+        stream: CommandStream,
+        translator: Translator,
+        unsupported: Unsupported,
+        time_ms: int,
+        data: bytes,
+    ) -> None:
+        try:
+            commands = stream.feed(data)
+        except ValueError as error:
+            raise MigrationError(f"the stream of {self._name} is malformed {error}") from None
+        for argv, end in commands:
+            kinds = len(unsupported.counts)
+            writes = translator.translate(argv, time_ms)
+            if len(unsupported.counts) > kinds:
+                if not self._request.skips_unsupported:
+                    raise MigrationError(unsupported.refusal())
+                self._event("skipped", f"skipping {unsupported.describe()}")
+            write_command(self._batches, translator, writes, end)
+            self.commands += bool(writes)
+
+
+def _is_in_history(position: Position, first: Position, link: Link) -> bool:
+    """Return whether the master, which has the history up to `first`, surely has `position` too.
+
+    After a failover, a partition that is further ahead may hold writes that the source has lost.
+    """
+    if position.replication_id == link.replication_id:
+        return True
+    return (position.replication_id, position.offset) == (first.replication_id, first.offset)

@@ -1,0 +1,164 @@
+"""Any server or cluster that speaks the Redis protocol, named by a URL."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+from respkv.admin.client import Refused, RespClient, Unreachable
+from respkv.admin.formatting import number_ranges
+from respkv.admin.target import Target
+from respkv.backup.writer.pipeline import TRANSIENT, Address
+from respkv.cluster.info_parser import parse_info
+from respkv.keyspace.slots import SLOTS
+from respkv.migration.errors import MigrationError, ServerUnavailable
+from respkv.network.tls.client import client_context
+
+SOCKET_SECONDS: Final = 30.0
+ALL_SLOTS: Final = b"\1" * SLOTS
+# The names that redis-py gives these parameters of a URL
+_TLS_FILES: Final = ("ssl_ca_certs", "ssl_ca_path", "ssl_certfile", "ssl_keyfile")
+
+
+@dataclass(frozen=True)
+class Shard:
+    """A master and its slots. A server without cluster mode is one shard with all slots."""
+
+    address: Address
+    slots: bytes  # a byte for each slot: 1 if the master serves it
+
+
+def slot_ranges(slots: bytes) -> str:
+    """Return a shard's slots as text, which identifies the shard across failovers."""
+    return number_ranges([slot for slot in range(SLOTS) if slots[slot]])
+
+
+class Server:
+    """How to reach a server or any node of a cluster. Threads may share it."""
+
+    def __init__(
+        self, seed: Target, url: str = "", db: int | None = None, variable: str = ""
+    ) -> None:
+        self.name = f"{seed.host}:{seed.port}"
+        self.url = url  # without the password and the database
+        self.db = db  # that the URL names
+        self._seed = seed
+        self._variable = variable  # of the environment, that may hold the password
+        self._known: list[Address] = [(seed.host, seed.port)]
+
+    def connect(self, address: Address) -> RespClient:
+        """Return a connection with binary replies, which the caller must close."""
+        with self.explaining():
+            return self._seed.peer(*address).with_timeout(SOCKET_SECONDS).connect(binary=True)
+
+    def call(self, address: Address, *argv: str) -> Any:
+        """Run a command on a new connection; raises like `explaining`."""
+        with self.connect(address) as client, self.explaining():
+            return client.call(*argv)
+
+    def info(self, address: Address, section: str) -> dict[str, str]:
+        """Return the fields of a section of INFO."""
+        return parse_info(self.call(address, "INFO", section).decode(errors="replace"))
+
+    def has_absolute_deadlines(self, address: Address) -> bool:
+        """Return whether it has PEXPIRETIME, and replicates no relative TTL: since Redis 7.0."""
+        return int(self.info(address, "server").get("redis_version", "0").split(".")[0]) >= 7
+
+    def shards(self) -> list[Shard]:
+        """Return the current masters in the order of their slots, asking any known node."""
+        failure = None
+        for address in self._known:
+            try:
+                return self._shards_at(address)
+            except ServerUnavailable as error:
+                failure = failure or error
+        assert failure is not None
+        raise failure
+
+    def _shards_at(self, asked: Address) -> list[Shard]:
+        if self.info(asked, "cluster").get("cluster_enabled") != "1":
+            return [Shard(asked, ALL_SLOTS)]
+        slots: dict[Address, bytearray] = {}
+        for first, last, *nodes in sorted(self.call(asked, "CLUSTER", "SLOTS")):
+            addresses = [((host or b"").decode() or asked[0], port) for host, port, *_ in nodes]
+            served = slots.setdefault(addresses[0], bytearray(SLOTS))
+            served[first : last + 1] = ALL_SLOTS[first : last + 1]
+            self._known = list(dict.fromkeys(self._known + addresses))
+        if sum([served.count(1) for served in slots.values()]) != SLOTS:
+            raise ServerUnavailable(f"some slots of {self.name} have no master: repair the cluster")
+        return [Shard(address, bytes(served)) for address, served in slots.items()]
+
+    @contextmanager
+    def explaining(self) -> Iterator[None]:
+        """Turn a client's errors into ones that name this server.
+
+        Raises:
+            ServerUnavailable: a later attempt may succeed.
+            MigrationError: the server has refused the login or a command.
+        """
+        try:
+            yield
+        except Unreachable as error:
+            raise ServerUnavailable(f"{_with_url_advice(str(error))}. Check the URL") from None
+        except Refused as refusal:
+            text = str(refusal).rstrip(".")
+            if text.startswith((*TRANSIENT, "NOMASTERLINK")):
+                raise ServerUnavailable(f"{self.name} is not ready ({text}): try again") from None
+            if text.startswith(("NOAUTH", "WRONGPASS", "ERR invalid password", "ERR AUTH")):
+                raise MigrationError(
+                    f"{self.name} refuses the login ({text}): check the user and the password, "
+                    f"in redis://USER:PASSWORD@HOST:PORT or in {self._variable}"
+                ) from None
+            raise MigrationError(f"{self.name} refuses a command ({text})") from None
+
+
+def server_at(url: str, password: str, variable: str) -> Server:
+    """Parse `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB][?TLS_FILES]`, or just `HOST:PORT`.
+
+    `password` is the value of `variable`, and is used if the URL has none.
+
+    Raises:
+        ValueError: the URL is invalid; the message does not quote it, as it may hold a password.
+    """
+    try:
+        parts = urlsplit(url if "://" in url else f"redis://{url}")
+        port, path = parts.port or 6379, parts.path.strip("/")
+        db = int(path) if path else None
+        if parts.scheme not in ("redis", "rediss", "valkey", "valkeys") or not parts.hostname:
+            raise ValueError
+        parts.hostname.encode("idna")
+    except ValueError:
+        raise ValueError(
+            "a URL has the form redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS; write "
+            "special characters of a password as %XX"
+        ) from None
+    files, tls = dict(parse_qsl(parts.query)), None
+    has_tls = parts.scheme in ("rediss", "valkeys")
+    if files.keys() - (_TLS_FILES if has_tls else ()):
+        raise ValueError(f"only a rediss:// URL has parameters: {', '.join(_TLS_FILES)}")
+    if has_tls:
+        try:
+            tls = client_context(*[files.get(name, "") for name in _TLS_FILES])
+        except OSError as error:
+            raise ValueError(_with_url_advice(str(error))) from None
+    user, password = unquote(parts.username or ""), unquote(parts.password or "") or password
+    if user and not password and parts.password is None:  # as redis-cli reads PASSWORD@HOST
+        user, password = "", user
+    location = f"{parts.username}:@" * bool(user) + parts.netloc.rpartition("@")[2]
+    seed = Target(parts.hostname, port, password, tls=tls, user=user)
+    return Server(seed, parts._replace(netloc=location, path="").geturl(), db, variable)
+
+
+def time_ms_of(reply: Any) -> int:
+    """Return a reply to TIME as Unix milliseconds."""
+    return 1000 * int(reply[0]) + int(reply[1]) // 1000
+
+
+def _with_url_advice(message: str) -> str:
+    """Replace the TLS options in a message by their equivalents in a URL."""
+    options = ("--cacertdir", "--cacert", "--cert", "--key", "add --tls", "omit --tls")
+    in_url = ("ssl_ca_path", "ssl_ca_certs", *_TLS_FILES[2:], "use rediss://", "use redis://")
+    for option, replacement in zip(options, in_url, strict=True):
+        message = message.replace(option, replacement)
+    return message

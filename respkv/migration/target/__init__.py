@@ -1,0 +1,1 @@
+"""Writes the keys and commands of a source into respkv, exactly once."""

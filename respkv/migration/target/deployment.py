@@ -1,0 +1,155 @@
+"""The target of an import: its layout, and the positions that its partitions hold."""
+
+import json
+from bisect import bisect_right
+from dataclasses import dataclass
+from itertools import count
+from typing import Final
+
+from respkv.admin.client import Refused
+from respkv.admin.target import Target
+from respkv.backup.writer.capacity import count_keys
+from respkv.backup.writer.pipeline import Router
+from respkv.cluster.view import first_slot
+from respkv.keyspace.positions.imports import FAILED, Imports
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.migration.errors import MigrationError
+
+COMMAND: Final = b"RESPKV.IMPORT"
+NO_OFFSET: Final = -1  # the partition lacks a complete snapshot, so the stream cannot continue
+FINISHED: Final = b"finished"
+ABORTED: Final = b"aborted"
+
+
+@dataclass(frozen=True)
+class Request:
+    """What the user has asked to import."""
+
+    origin: str  # paths, or a URL without its password
+    is_live: bool = False
+    only_db: int | None = None
+    skips_unsupported: bool = False
+
+
+@dataclass(frozen=True)
+class Position:
+    """How much of one shard a partition has. `writer` and `serial` make each position unique."""
+
+    request: Request
+    writer: str
+    serial: int = 0
+    replication_id: str = ""
+    offset: int = NO_OFFSET
+    stream_db: int = 0  # selected at `offset`; the source does not repeat its SELECT
+
+    def encode(self) -> bytes:
+        """Return the position as the partition stores it."""
+        return json.dumps(self, default=lambda each: list(vars(each).values())).encode()
+
+    @staticmethod
+    def decode(stored: bytes) -> "Position":
+        """Return a stored position. After a failed batch, it has no offset."""
+        request, *fields = json.loads(stored.removesuffix(FAILED))
+        return Position(Request(*request), *(fields[:2] if stored.endswith(FAILED) else fields))
+
+
+class Deployment:
+    """A respkv of any mode, for one thread. Methods raise like `Router.retrying`."""
+
+    def __init__(self, seed: Target, timeout: float) -> None:
+        self.seed = seed
+        self.router = Router(seed, timeout)
+        try:
+            status = json.loads(self.router.call(b"RESPKV.BACKUP", b"STATUS"))
+        except Refused as refusal:
+            if "unknown command" not in str(refusal):
+                raise
+            raise MigrationError(
+                f"the target {seed.host}:{seed.port} is not respkv 0.3.0 or later: name one with "
+                "--host and --port"
+            ) from None
+        self.id: str = status["ids"][0]
+        self.is_cluster_mode = self.router.is_cluster_mode
+        self.databases: int = 1 if self.is_cluster_mode else status["databases"]
+        firsts = [first_slot(each, status["partitions"]) for each in range(status["partitions"])]
+        self.partition_of_slot = [bisect_right(firsts, slot) - 1 for slot in range(SLOTS)]
+        keys, numbers = dict[int, bytes](), count()
+        while len(keys) < len(firsts):
+            key = b"%d" % next(numbers)
+            keys.setdefault(self.partition_of_slot[slot_of(key)], key)
+        self.routing_keys = [keys[partition] for partition in sorted(keys)]
+
+    def close(self) -> None:
+        """Close all connections."""
+        self.router.close()
+
+    def state(self, partition: int) -> Imports:
+        """Return what a partition has committed."""
+        key, imports = self.routing_keys[partition], Imports()
+        imports.load(self.router.call(COMMAND, b"STATE", key, key=key))
+        return imports
+
+    def partitions_of(self, slots: bytes) -> list[int]:
+        """Return the partitions that hold the keys of a shard."""
+        return sorted({self.partition_of_slot[slot] for slot in range(SLOTS) if slots[slot]})
+
+    def positions(self) -> dict[bytes, list[Position]]:
+        """Return the positions of all partitions, by shard."""
+        found: dict[bytes, list[Position]] = {}
+        for partition in range(len(self.routing_keys)):
+            for shard, stored in self.state(partition).positions.items():
+                found.setdefault(shard, []).append(Position.decode(stored))
+        return found
+
+    def open_request(self) -> Request | None:
+        """Return the request of the unfinished import, or None."""
+        return next((each[0].request for each in self.positions().values()), None)
+
+    def check_usable(self, request: Request, is_same_source: bool = False) -> None:
+        """Check that the target is empty, or holds an unfinished run of this request.
+
+        Raises:
+            MigrationError: it has other data.
+        """
+        begun = self.open_request()
+        if begun is None:
+            if keys := count_keys(self.router):
+                raise MigrationError(
+                    f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Import into "
+                    "a new deployment, or empty this one with FLUSHALL"
+                )
+        elif (begun.is_live, begun.only_db) != (request.is_live, request.only_db) or not (
+            is_same_source or begun.origin == request.origin
+        ):
+            option = "" if begun.only_db is None else f" --db {begun.only_db}"
+            raise MigrationError(
+                f"the target holds an unfinished import of {begun.origin}{option}: run that again, "
+                "or empty the target with FLUSHALL"
+            )
+
+    def database_for(self, db: int, request: Request) -> int | None:
+        """Return the target's number for a database of the source; None if it is left out.
+
+        Raises:
+            MigrationError: the target has no such database.
+        """
+        if request.only_db not in (None, db):
+            return None
+        if request.only_db is not None and self.is_cluster_mode:
+            return 0
+        if db >= self.databases:
+            raise MigrationError(
+                f"the source has keys in database {db}, and "
+                + (
+                    "cluster mode has only database 0: use replicated mode"
+                    if self.is_cluster_mode
+                    else f"the target has only {self.databases}: raise its --databases"
+                )
+                + ", or choose one database with --db"
+            )
+        return db
+
+    def end(self, outcome: bytes) -> None:
+        """Close the import, so that keys expire again."""
+        for key in self.routing_keys:
+            self.router.call(COMMAND, b"END", key, outcome, key=key)

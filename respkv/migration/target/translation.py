@@ -1,0 +1,159 @@
+"""Turns a command of an AOF or a replication stream into the commands that the target runs."""
+
+from typing import Final, TypeAlias
+
+import respkv.commands  # noqa: F401 - fills the command table
+from respkv.commands.generic.imports import is_importable
+from respkv.commands.table import keys_of, resolve
+from respkv.errors import CommandError
+from respkv.keyspace.slots import slot_of
+from respkv.migration.errors import MigrationError, shown
+from respkv.migration.target.deployment import Deployment, Request
+from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.wire.run import Argv
+
+# The target's database, a key of the command or b"", and the command with its name in upper case
+Write: TypeAlias = tuple[int, bytes, Argv]
+
+GEO_STORES: Final = frozenset((b"GEOSEARCHSTORE", b"GEORADIUS", b"GEORADIUSBYMEMBER"))
+_IGNORED: Final = frozenset((b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT"))
+_WITHOUT_DATABASE: Final = _IGNORED | {b"SELECT", b"MULTI", b"EXEC", b"FLUSHALL", b"FUNCTION"}
+_RESTORES: Final = (b"RESTORE", b"RESTORE-ASKING")
+_UNITS_MS: Final = {
+    **dict.fromkeys((b"EX", b"EXPIRE", b"SETEX"), 1000),
+    **dict.fromkeys((b"PX", b"PEXPIRE", b"PSETEX"), 1),
+}
+
+
+class Translator:
+    """Translates the commands of one stream in order. `db` is the source's selected database."""
+
+    def __init__(self, deployment: Deployment, request: Request, unsupported: Unsupported) -> None:
+        self.db = 0
+        self.is_in_transaction = False
+        self._deployment = deployment
+        self._request = request
+        self._unsupported = unsupported
+
+    def translate(self, argv: Argv, time_ms: int) -> list[Write]:
+        """Return the writes for a command that ran no later than `time_ms`.
+
+        A command that respkv lacks is counted as unsupported, and has no writes.
+
+        Raises:
+            MigrationError: the command can be neither applied nor skipped.
+        """
+        argv[0] = argv[0].upper()
+        try:
+            if argv[0] in _WITHOUT_DATABASE:
+                return self._without_database(argv)
+            if argv[0] in (b"MOVE", b"COPY", b"SWAPDB"):
+                self._check_databases(argv)
+            db = self._deployment.database_for(self.db, self._request)
+            return [] if db is None else self._in_database(db, argv, time_ms)
+        except (ValueError, IndexError, CommandError):
+            raise MigrationError(f"the source's command {_shown(argv)} is malformed") from None
+
+    def _without_database(self, argv: Argv) -> list[Write]:
+        if argv[0] == b"SELECT":
+            self.db = int(argv[1])
+        elif argv[0] in (b"MULTI", b"EXEC"):
+            self.is_in_transaction = argv[0] == b"MULTI"
+        elif argv[0] == b"FUNCTION":
+            return [(0, b"", _repeatable_function(argv))]
+        elif argv[0] == b"FLUSHALL":
+            return [(db, b"", [b"FLUSHDB"]) for db in range(self._deployment.databases)]
+        return []
+
+    def _check_databases(self, argv: Argv) -> None:
+        """Check that a command over two databases involves both or neither of the imported ones."""
+        numbers = {self.db}
+        if argv[0] == b"SWAPDB":
+            numbers = {int(argv[1]), int(argv[2])}
+        elif argv[0] == b"MOVE":
+            numbers.add(int(argv[2]))
+        else:
+            numbers.update([int(word) for word in argv[3:] if word.isdigit()])
+        if len(numbers) > 1 and self._request.only_db in numbers:
+            raise MigrationError(
+                f"the source's command {_shown(argv)} involves a database that --db leaves out: "
+                "import all databases, or an RDB file"
+            )
+        for number in numbers:
+            self._deployment.database_for(number, self._request)
+
+    def _in_database(self, db: int, argv: Argv, time_ms: int) -> list[Write]:
+        name = argv[0]
+        if name in (b"EVAL", b"EVALSHA"):
+            raise MigrationError(
+                "the source replicates a script instead of its effects, as Redis before 5.0 does: "
+                "import an RDB file, or upgrade the source"
+            )
+        try:
+            command = resolve(argv)
+        except CommandError:
+            command = None
+        if command is None or not (is_importable(command) or name in GEO_STORES):
+            self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
+            return []
+        if name in _RESTORES and (kind := unsupported_kind(argv[3])):
+            self._unsupported.add(kind, argv[1])
+            return [(db, argv[1], [b"DEL", argv[1]])]
+        keys = keys_of(command, argv) or [b""]
+        if len(keys) > 1 and self._deployment.is_cluster_mode and len(set(map(slot_of, keys))) > 1:
+            return [(db, each[1], _rewritten(each, time_ms)) for each in _split(argv)]
+        return [(db, keys[0], _rewritten(argv, time_ms))]
+
+
+def _shown(argv: Argv) -> str:
+    return " ".join([shown(argv[0])[1:-1], *map(shown, argv[1:3])])
+
+
+def _split(argv: Argv) -> list[Argv]:
+    """Return one command for each key. A conditional command is replicated only if it succeeded."""
+    name = argv[0]
+    if name in (b"DEL", b"UNLINK"):
+        return [[name, key] for key in argv[1:]]
+    pairs, options = argv[1:], []
+    if name == b"MSETEX":
+        end = 2 + 2 * int(argv[1])
+        pairs = argv[2:end]
+        options = [word for word in argv[end:] if word.upper() not in (b"NX", b"XX")]
+    elif name not in (b"MSET", b"MSETNX"):
+        raise MigrationError(
+            f"the source's command {_shown(argv)} has keys in several slots, which cluster mode "
+            "refuses: import into replicated mode, or give these keys a common {hash tag}"
+        )
+    return [[b"SET", *pair, *options] for pair in zip(pairs[::2], pairs[1::2], strict=True)]
+
+
+def _rewritten(argv: Argv, time_ms: int) -> Argv:
+    """Return the command with a deadline in place of a TTL, which Redis before 7.0 replicates."""
+    name = argv[0]
+    if name == b"SET":
+        for at in range(3, len(argv) - 1):
+            if argv[at].upper() in (b"EX", b"PX") and argv[at - 1][:2].upper() != b"IF":
+                argv[at : at + 2] = b"PXAT", _deadline(argv[at].upper(), argv[at + 1], time_ms)
+    elif name in (b"EXPIRE", b"PEXPIRE"):
+        return [b"PEXPIREAT", argv[1], _deadline(name, argv[2], time_ms)]
+    elif name in (b"SETEX", b"PSETEX"):
+        return [b"SET", argv[1], argv[3], b"PXAT", _deadline(name, argv[2], time_ms)]
+    elif name in _RESTORES and int(argv[2]) and b"ABSTTL" not in map(bytes.upper, argv[4:]):
+        return [name, argv[1], _deadline(b"PX", argv[2], time_ms), *argv[3:], b"ABSTTL"]
+    elif name in (b"XADD", b"XTRIM"):
+        argv.insert(2, b"REPLAYED")  # allows the forms that a server accepts only from its master
+    return argv
+
+
+def _deadline(unit: bytes, ttl: bytes, time_ms: int) -> bytes:
+    return b"%d" % (time_ms + int(ttl) * _UNITS_MS[unit])
+
+
+def _repeatable_function(argv: Argv) -> Argv:
+    """Return a form of FUNCTION that may run twice, as it is not part of a batch."""
+    subcommand = argv[1].upper()
+    if subcommand == b"LOAD":
+        return [argv[0], subcommand, b"REPLACE", argv[-1]]
+    if subcommand == b"RESTORE" and argv[-1].upper() != b"FLUSH":
+        return [argv[0], subcommand, argv[2], b"REPLACE"]
+    return argv

@@ -1,0 +1,134 @@
+"""Puts the keys of a snapshot and the commands of a stream into batches."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from respkv.admin.client import Refused, pack_command
+from respkv.backup.writer.large_values import (
+    PIECE_BYTES,
+    Command,
+    adding_command,
+    building_commands,
+    temporary_key,
+)
+from respkv.keyspace.rdb.lzf import EXPANSION_MAX
+from respkv.keyspace.rdb.payload import seal
+from respkv.keyspace.rdb.values import Neutral, dump_value
+from respkv.keyspace.rdb.versions import REDIS_8_8
+from respkv.migration.errors import MigrationError, shown
+from respkv.migration.files.rdb import KeyRecord
+from respkv.migration.target.batches import ROUND_BYTES, Batches
+from respkv.migration.target.translation import GEO_STORES, Translator, Write
+from respkv.wire.run import Argv
+
+SMALL_BYTES: Final = PIECE_BYTES // EXPANSION_MAX  # encoded; such a value fits into one command
+TRANSACTION_BYTES_MAX: Final = 16 << 20  # a longer transaction is divided among several batches
+_OUTSIDE_BATCHES: Final = GEO_STORES | {b"FUNCTION", b"FLUSHDB"}
+_STORE_OPTIONS: Final = (b"STORE", b"STOREDIST")
+
+
+def write_keys(
+    batches: Batches, records: Iterable[KeyRecord], expired_ms: int = 0, replaces: bool = False
+) -> None:
+    """Write keys, except those with a deadline up to `expired_ms`, and wait for the commit.
+
+    `replaces`: the target may have some of the keys already.
+    """
+    add, source_db, db, key = batches.add, -1, None, None
+    try:
+        for number, key, value, deadline_ms, size in records:
+            if number != source_db:
+                source_db, db = number, batches.deployment.database_for(number, batches.request)
+            if db is None or 0 < deadline_ms <= expired_ms:
+                continue
+            if size <= SMALL_BYTES and value[0] == "string":
+                if deadline_ms:
+                    add(db, key, pack_command((b"SET", key, value[1], b"PXAT", deadline_ms)))
+                else:
+                    add(db, key, pack_command((b"SET", key, value[1])))
+                if batches.size >= ROUND_BYTES:
+                    batches.send()
+                continue
+            for command in _commands(key, value, deadline_ms, size, replaces):
+                add(db, key, pack_command(command))
+                if batches.size >= ROUND_BYTES:
+                    batches.send()
+        batches.flush()
+    except Refused as refusal:
+        if key is not None:
+            refusal.add_note(f"The last key read was {shown(key)}.")
+        raise
+
+
+def _commands(
+    key: bytes, value: Neutral, deadline_ms: int, size: int, replaces: bool
+) -> Iterator[Command]:
+    if replaces:
+        yield b"DEL", key
+    if size <= SMALL_BYTES and type(value[1]) is list:
+        yield adding_command(key, value)
+    elif size <= SMALL_BYTES or (value[0] == "string" and len(value[1]) <= PIECE_BYTES):
+        yield b"RESTORE", key, 0, seal(dump_value(value, REDIS_8_8), REDIS_8_8)
+    else:
+        yield from building_commands(key, value)
+    if deadline_ms:
+        yield b"PEXPIREAT", key, deadline_ms
+
+
+def write_libraries(batches: Batches, codes: list[bytes]) -> None:
+    """Load function libraries; no batch may be in flight."""
+    for code in codes:
+        _run_function(batches, [b"FUNCTION", b"LOAD", b"REPLACE", code])
+
+
+def write_command(batches: Batches, translator: Translator, writes: list[Write], end: int) -> None:
+    """Queue the writes of the command that ends at the offset `end`, or at NO_OFFSET in a file."""
+    is_outside = bool(writes) and writes[0][2][0] in _OUTSIDE_BATCHES
+    if is_outside:
+        batches.flush()  # so that a restart repeats no earlier command, and at most this one
+    batches.offset, batches.stream_db = end, translator.db
+    for db, key, argv in writes:
+        if not is_outside:
+            batches.add(db, key, pack_command(tuple(argv)))
+        elif argv[0] == b"FUNCTION":
+            _run_function(batches, argv)
+        elif argv[0] == b"FLUSHDB":
+            batches.clear(db)
+        elif batches.is_due(key):
+            _store_geo_search(batches, db, key, argv)
+    if batches.size >= (TRANSACTION_BYTES_MAX if translator.is_in_transaction else ROUND_BYTES):
+        batches.send()
+
+
+def _run_function(batches: Batches, argv: Argv) -> None:
+    try:
+        batches.deployment.router.call(*argv)
+    except Refused as refusal:
+        if str(refusal).startswith(("OOM", "NOPERM")):
+            raise
+        if str(refusal) != "ERR Library not found":  # of a repeated DELETE
+            library = shown(argv[-1].partition(b"\n")[0])
+            raise MigrationError(
+                f"the target refuses the function library {library} ({refusal}): change or delete "
+                "it at the source"
+            ) from None
+
+
+def _store_geo_search(batches: Batches, db: int, key: bytes, argv: Argv) -> None:
+    """Let the leader search into a temporary key, which the batch then renames.
+
+    A batch cannot hold the search itself, whose result depends on the machine.
+    """
+    at = 1
+    if argv[0] != b"GEOSEARCHSTORE":
+        stores = [at for at in range(5, len(argv) - 1) if argv[at].upper() in _STORE_OPTIONS]
+        if not stores:
+            return
+        at = stores[-1] + 1
+    destination, router = argv[at], batches.deployment.router
+    argv[at] = temporary_key(key, 0)
+    router.select(db)
+    count = router.call(*argv, key=key)
+    router.select(0)
+    command = (b"RENAME", argv[at], destination) if count else (b"DEL", destination)
+    batches.add(db, key, pack_command(command))

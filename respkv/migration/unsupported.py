@@ -1,0 +1,92 @@
+"""Data that respkv has no type for: how to name it, step over it in a file, and report it."""
+
+from collections import Counter
+from string import ascii_lowercase, ascii_uppercase, digits
+from typing import Final
+
+from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.primitives import Reader
+from respkv.migration.errors import shown
+
+MODULE: Final = 7
+ARRAY: Final = 28
+KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
+
+_NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
+# What precedes each item that a module has stored
+_END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
+_ARRAY_NUMBERS: Final = (1, 2)  # the tags of elements that take eight bytes
+_ARRAY_STRINGS: Final = (0, 3)
+
+
+class Unsupported:
+    """Counts what cannot be imported, by kind, with the first key of each."""
+
+    def __init__(self) -> None:
+        self.counts: Counter[str] = Counter()
+        self._examples: dict[str, bytes | None] = {}
+
+    def add(self, kind: str, key: bytes | None = None) -> None:
+        """Count one occurrence."""
+        if kind not in self.counts and len(self.counts) >= KINDS_MAX:
+            kind = "others"
+        self.counts[kind] += 1
+        self._examples.setdefault(kind, key)
+
+    def describe(self) -> str:
+        """Return the list as one line."""
+        return "; ".join(
+            f"{kind} ({self.counts[kind]:,}{'' if key is None else f', such as {shown(key)}'})"
+            for kind, key in self._examples.items()
+        )
+
+    def refusal(self) -> str:
+        """Return the message for an import that may not skip these."""
+        return f"respkv cannot import {self.describe()}: to import the rest, add --skip-unsupported"
+
+
+def unsupported_kind(payload: bytes) -> str | None:
+    """Return the kind of a DUMP payload's value if respkv lacks it, and otherwise None."""
+    if payload[0] not in (MODULE, ARRAY):
+        return None
+    reader = Reader(payload)
+    return skip_value(reader, reader.byte())
+
+
+def skip_value(reader: Reader, kind: int) -> str:
+    """Step over a value of the type MODULE or ARRAY; return the name of its kind."""
+    if kind == MODULE:
+        return f"keys of the module type {skip_module(reader)}"
+    count = reader.count()
+    if reader.length():  # whether the position for ARINSERT follows
+        reader.length()
+    for _ in range(count):
+        reader.length()  # the index
+        tag = reader.length()
+        if tag in _ARRAY_NUMBERS:
+            reader.take(8)
+        elif tag in _ARRAY_STRINGS:
+            reader.string()
+        else:
+            raise BadDataFormat
+    return "keys of the type array"
+
+
+def skip_module(reader: Reader) -> str:
+    """Step over a module type's ID and its items; return the name that the ID encodes."""
+    number = reader.length()
+    skip_module_items(reader)
+    return "".join([_NAME_CHARACTERS[number >> shift & 63] for shift in range(58, 9, -6)])
+
+
+def skip_module_items(reader: Reader) -> None:
+    """Step over the items that a module has stored."""
+    while (tag := reader.length()) != _END:
+        if tag in (_SIGNED, _UNSIGNED):
+            reader.length()
+        elif tag in (_FLOAT, _DOUBLE):
+            reader.take(4 if tag == _FLOAT else 8)
+        elif tag == _STRING:
+            reader.string()
+        else:
+            raise BadDataFormat

@@ -1,0 +1,153 @@
+"""`respkv import` of running servers, the cut-over, and `respkv compare`."""
+
+import json
+from contextlib import ExitStack
+from random import Random
+
+import pytest
+
+from respkv.backup.times import now_ms
+from tests.backup.deployment import Deployment
+from tests.backup.tools import fail, run, succeed, wait_past
+from tests.harness.certificates import Authority
+from tests.harness.ports import listening_port
+from tests.harness.wait import wait_until
+from tests.migration.data import FAR_MS, LIBRARY, content, fill
+from tests.migration.rounds import STANDALONE, Round
+from tests.migration.sources import REDIS_6, REDIS_7, REDIS_8, VALKEY, source_cluster
+from tests.migration.tools import LiveImport, assert_equal
+from tests.migration.workload import write_some
+
+
+def test_both_sides_are_equal_after_each_process_was_killed(redis_programs, tmp_path):
+    with ExitStack() as resources:
+        Round(tmp_path, resources, REDIS_8, False, STANDALONE).run(1, ("source", "tool", "leader"))
+
+
+def test_a_cluster_is_followed_master_by_master(redis_programs, cluster, tmp_path):
+    with source_cluster(VALKEY, tmp_path) as masters:
+        source = Deployment(*masters)
+        fill(source, VALKEY)
+        with LiveImport(tmp_path, masters[0].url, cluster) as tool:
+            tool.wait_current(source)
+            masters[1].data.call("FLUSHALL")  # its partitions hold other masters' keys too
+            for seed in range(4):
+                write_some(source, VALKEY, Random(seed), has_databases=False)
+            succeed("import", "--finish", "--port", cluster.port)
+            assert tool.status() == 0
+        assert_equal(source, cluster, VALKEY)
+
+
+def test_commands_over_several_slots_are_split_or_named(source, cluster, tmp_path):
+    with LiveImport(tmp_path, source.url, cluster) as tool:
+        tool.wait_current(source.data)
+        source.data.run("MSET a 1 b 2 c 3", "DEL b c")
+        source.data.call("FUNCTION", "LOAD", LIBRARY)
+        tool.wait_current(source.data)
+        assert content(cluster, REDIS_7) == content(source.data, REDIS_7)
+        source.data.run("RENAME a b")
+        assert tool.status() == 1
+        assert "RENAME 'a' 'b' has keys in several slots" in tool.output()
+    assert cluster.info("respkv_importing") == "1"
+    assert succeed("import", "--abort", "--port", cluster.port)["aborted"] == source.url
+    assert cluster.run("GET a") == [b"1"]
+    assert "no live import" in fail("import", "--finish", "--port", cluster.port)
+
+
+def test_the_cut_over_continues_a_stopped_import_and_corrects_old_ttls(start, target, tmp_path):
+    source = start(REDIS_6)
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+    source.data.run("SET late 1 EX 9000", "INCR count", db=3)
+    latest_ms = now_ms() + 9_000_000
+    wait_past(now_ms() + 1_500)
+    result = run("import", "--finish", "--port", target.port)
+    assert "continuing" in result.out
+    assert "Clients may switch" in result.out, result.err
+    assert target.run("GET count", db=3) == [b"1"]
+    assert target.run("PEXPIRETIME late", db=3)[0] < latest_ms + 1_000
+    with source.data.connect() as writer:
+        writer.send("SET", "lost", "1")
+        wait_until(lambda: source.data.info("blocked_clients") == "1")
+
+
+def test_a_failed_cut_over_leaves_the_source_in_use(source, target, tmp_path):
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+        target.run("SET stray 1")
+        error = fail("import", "--finish", "--port", target.port)
+        assert "key 'stray' of database 0 is missing in the source" in error
+        assert "Do not switch" in error
+        tool.wait_current(source.data)
+        target.call("FLUSHALL")
+        assert tool.status() == 1
+        assert "cancelled by a flush" in tool.output()
+
+
+def test_an_import_continues_at_the_promoted_replica(source, start, target, tmp_path):
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+        replica = start(REDIS_7, "--replicaof", "127.0.0.1", source.port)
+        wait_until(lambda: replica.data.info("master_link_status") == "up")
+        assert source.data.run("INCR count", "WAIT 2 0") == [1, 2]
+    assert "URL of the master" in fail("import", replica.url, "--finish", "--port", target.port)
+    source.kill()
+    replica.data.run("REPLICAOF NO ONE", "INCR count")
+    assert "continuing" in run("import", replica.url, "--finish", "--port", target.port).out
+    assert target.run("GET count") == [b"2"]
+
+
+def test_tls_and_a_user_with_the_documented_permissions(start, target, tmp_path, monkeypatch):
+    authority, port = Authority(tmp_path), listening_port()
+    cert, key = authority.issue("server")
+    files = "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", authority.cert
+    source = start(REDIS_7, "--tls-port", port, *files)
+    rules = "+psync +replconf +info +time +select +client +cluster|slots +function|dump +@read"
+    source.data.run(f"ACL SETUSER mover on >s3/cret ~* {rules}", "SET a 1")
+    url = f"127.0.0.1:{port}?ssl_ca_certs={authority.cert}&ssl_certfile={cert}&ssl_keyfile={key}"
+    error = fail("import", f"rediss://mover:mistaken@{url}", "--port", target.port)
+    assert "WRONGPASS" in error
+    assert "mistaken" not in error
+    succeed("import", f"rediss://mover:s3%2Fcret@{url}", "--dry-run", "--port", target.port)
+    assert not target.all_keys()
+    monkeypatch.setenv("RESPKV_SOURCE_PASSWORD", "s3/cret")
+    succeed("import", f"rediss://mover@{url}", "--finish", "--port", target.port)
+    assert target.run("GET a") == [b"1"]
+
+
+@pytest.mark.parametrize("kind", [REDIS_6, REDIS_8])
+def test_a_source_without_psync_is_copied_by_scan(kind, start, target):
+    source = start(kind, "--rename-command", "PSYNC", "hidden")
+    fill(source.data, kind)
+    source.data.run("SET other 1", db=5)
+    error = fail("import", source.url, "--port", target.port)
+    assert "--scan" in error
+    assert "misses writes" in error
+    assert target.info("respkv_importing") == "0"
+    succeed("import", source.url, "--scan", "--port", target.port)
+    assert content(target, kind) == content(source.data, kind)
+
+
+def test_compare_lists_each_kind_of_difference(start, cluster):
+    source = start(VALKEY)
+    fill(source.data, VALKEY)
+    succeed("import", source.saved(), "--port", cluster.port)
+    command = "compare", source.url, f"127.0.0.1:{cluster.port}"
+    assert succeed(*command)["equal"]
+    source.data.run("SET other 1", db=5)
+    source.data.call("FUNCTION", "FLUSH")
+    cluster.run("SET extra 1", "SET hash 1", "LSET list 0 z", f"PEXPIREAT expiring {FAR_MS + 1}")
+    cluster.run("HPERSIST fields FIELDS 1 a", "XACK {s} g 1-1", "ZADD zset 2 a", "PFCOUNT visits")
+    result = run(*command, "--json")
+    assert result.status == 1
+    assert {each["key"]: each["kind"] for each in json.loads(result.out)["differences"]} == {
+        **dict.fromkeys(("list", "fields", "{s}", "zset"), "value"),
+        "other": "only_in_first",
+        "extra": "only_in_second",
+        "hash": "type",
+        "expiring": "deadline",
+        "#!lua name=shop": "library",
+    }
+    assert "7 more" in run(*command, "--limit", 2).out
+    source.kill()
+    assert run(*command).status == 2
