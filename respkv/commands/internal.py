@@ -42,6 +42,7 @@ def evict(keyspace: Keyspace, argv: Argv) -> int:
 
     Arguments: the database, then each key with the modification counter that the leader saw.
     """
+    keyspace.imports.note_eviction()
     return keyspace.evict(int(argv[1]), argv[2::2], [int(counter) for counter in argv[3::2]])
 
 

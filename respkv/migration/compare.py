@@ -143,12 +143,15 @@ def _content(reader: KeyReader, key: bytes, dumped: Dumped | None, now_ms: int) 
 
 
 def _stream_content(stream: NeutralStream) -> Any:
-    """Leave out times, counters and idle consumers, in which Redis' own replicas differ too."""
-    groups = {
-        group.name: (
-            group.last_id,
-            [(each.entry_id, each.consumer or b"") for each in group.pending],
-        )
+    """Leave out times, counters and idle consumers, in which Redis' own replicas differ too.
+
+    So do pending IDs whose entry is deleted: a claim drops them, but not before Redis 7.0.
+    """
+    entries = list(stream.entries.range(0, MAX_ID, len(stream.entries)))
+    owners = {
+        (group.name, each.entry_id): each.consumer or b""
         for group in stream.groups
+        for each in group.pending
+        if stream.entries.entry(each.entry_id) is not None
     }
-    return list(stream.entries.range(0, MAX_ID, len(stream.entries))), stream.last_id, groups
+    return entries, stream.last_id, {group.name: group.last_id for group in stream.groups}, owners

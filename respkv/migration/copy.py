@@ -8,7 +8,6 @@ from typing import IO, Final
 
 from respkv.admin.client import Refused
 from respkv.backup.progress import progress_bar
-from respkv.backup.writer.capacity import EVICTED, EvictionWatch
 from respkv.migration.errors import BadFile, MigrationError
 from respkv.migration.files.aof import files_at, read_commands
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
@@ -171,18 +170,19 @@ def _scanned(
 def _importing(deployment: Deployment, request: Request) -> Iterator[Batches]:
     """Open the import, without the keys of an unfinished run; close it unless the body fails."""
     deployment.check_usable(request)  # again: checking the source may have taken minutes
-    batches, evictions = Batches(deployment, ALL_SLOTS, request), EvictionWatch(deployment.router)
+    batches = Batches(deployment, ALL_SLOTS, request)
     is_repeat = any([position.writer for position in batches.open()])
     try:
-        if is_repeat:
-            batches.start_over()
-        yield batches
-        batches.flush()
-        if evictions.has_evicted():
-            raise MigrationError(EVICTED)
+        try:
+            if is_repeat:
+                batches.start_over()
+            yield batches
+            batches.flush()
+        except Refused as refusal:
+            if is_position_error(refusal):
+                batches.check_open()  # names the cause
+            raise
         deployment.end(FINISHED)
     except BaseException as error:
-        if isinstance(error, Refused) and is_position_error(error):
-            batches.check_open()
         error.add_note(INCOMPLETE)
         raise

@@ -93,6 +93,8 @@ def _comparable(data, kind, db, key, name, value):
         pending = data.run(
             *[("XPENDING", key, each[1], "-", "+", "9999") for each in groups], db=db
         )
+        if kind == REDIS_6:  # its claims keep the IDs of deleted entries pending
+            pending = [[each for each in group if each[0] in dict(value)] for group in pending]
         owners = [[(each[0], each[1], each[3]) for each in group] for group in pending]
         return value, [(each[1], each[7]) for each in groups], owners
     return value

@@ -7,6 +7,7 @@ import subprocess
 from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import CONDA_PEERS, peer_server, unpack_reference
 from tests.manual.generated import ROOT
+from tests.migration.sources import REDIS_6, program_of
 
 DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
     "reference": {"openssl": "openssl"},
@@ -47,6 +48,7 @@ def _fetch_newer_references() -> None:
     try:
         for name in CONDA_PEERS:
             peer_server(name)
+        program_of(REDIS_6)
     except RuntimeError as error:
         raise SystemExit(str(error)) from None
 

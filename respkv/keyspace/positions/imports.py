@@ -4,7 +4,9 @@ from typing import Final
 
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
-FAILED: Final = b"failed"  # appended to the position of a batch that was applied only in part
+# Appended to a position that no longer describes the data, so that no batch matches it
+FAILED: Final = b"\nfailed"  # a batch was applied only in part
+EVICTED: Final = b"\nevicted"
 
 
 class Imports:
@@ -21,6 +23,11 @@ class Imports:
     def is_used(self) -> bool:
         """Return whether there is anything to store."""
         return bool(self.positions or self.outcome)
+
+    def note_eviction(self) -> None:
+        """Record that imported keys may be gone."""
+        for name, position in self.positions.items():
+            self.positions[name] = position.removesuffix(EVICTED) + EVICTED
 
     def dump(self) -> bytes:
         """Return the snapshot chunk: I, a count u32, then the outcome, names and positions."""

@@ -73,8 +73,8 @@ class Cutover:
         with paused_writes(self._server, self._shards) if options.pauses else nullcontext():
             if options.pauses:
                 self._report("paused", "writes are paused at the source", {})
+            self._drain(options.timeout)
             if options.compares:
-                self._drain(options.timeout)
                 drained = time.monotonic()
                 outcome.compared_keys = self._compare()
                 outcome.compare_seconds = time.monotonic() - drained

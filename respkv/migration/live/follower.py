@@ -7,7 +7,6 @@ from contextlib import closing
 from typing import IO, Any, Final, TypeAlias
 
 from respkv.admin.client import Refused
-from respkv.backup.writer.capacity import EVICTED, EvictionWatch
 from respkv.migration.command_stream import CommandStream
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import RdbFile
@@ -23,7 +22,6 @@ from respkv.migration.unsupported import Unsupported
 RETRY_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open
 ROUND_SECONDS: Final = 0.02  # between rounds without a backlog: each costs every partition an entry
-EVICTION_CHECK_MS: Final = 5_000
 
 PHASES: Final = ("connecting", "receiving", "checking", "loading", "following")
 CONNECTING, RECEIVING, CHECKING, LOADING, FOLLOWING = PHASES
@@ -53,7 +51,6 @@ class Follower:
         self._report = report
         self._batches = Batches(deployment, shard.slots, request)
         self._may_have_keys = False  # the target, of this shard
-        self._evictions = EvictionWatch(deployment.router)
         self._stopped = threading.Event()
         self._link: Link | None = None
         self._oldest_ms = 0  # the arrival of the first command that is not committed; 0: none
@@ -191,12 +188,6 @@ class Follower:
             write_keys(batches, rdb.records(self._progressed))
         write_libraries(batches, rdb.libraries)
         batches.stream_db = rdb.stream_db
-        self._check_evictions()
-
-    def _check_evictions(self) -> None:
-        if self._evictions.has_evicted():
-            self._batches.forget_offsets()  # the next run must copy the lost keys again
-            raise MigrationError(EVICTED)
 
     def _apply_stream(self, link: Link) -> None:
         batches, stream, unsupported = self._batches, CommandStream(link.offset), Unsupported()
@@ -204,7 +195,6 @@ class Follower:
         translator.db = batches.stream_db
         self._begin(FOLLOWING)
         self.commands = 0
-        checked_ms = link.now_ms()
         while not self._stopped.is_set():
             chunks = link.spool.take(4 * ROUND_BYTES, IDLE_SECONDS)
             self._oldest_ms = chunks[0][0] if chunks else 0
@@ -217,9 +207,6 @@ class Follower:
                 link.acknowledged = batches.offset
             elif not batches.check_open():
                 return
-            if link.now_ms() - checked_ms > EVICTION_CHECK_MS:
-                self._check_evictions()
-                checked_ms = link.now_ms()
             if link.received - batches.offset < ROUND_BYTES:
                 self._oldest_ms = link.now_ms() if link.received > batches.offset else 0
                 self._stopped.wait(ROUND_SECONDS)

@@ -6,7 +6,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from respkv.admin.client import Refused, pack_command
+from respkv.backup.writer import capacity
 from respkv.backup.writer.pipeline import Pipeline
+from respkv.keyspace.positions.imports import EVICTED, FAILED
 from respkv.keyspace.slots import slot_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import slot_ranges
@@ -92,7 +94,7 @@ class Batches:
         """Return whether the partitions are where this writer has left them.
 
         Raises:
-            MigrationError: the import has ended, or another process has taken it over.
+            MigrationError: the import has ended, is damaged, or was taken over.
         """
         return all([self._stored(at) == batch.stored for at, batch in self._batches.items()])
 
@@ -103,6 +105,10 @@ class Batches:
             raise ImportEnded(state.outcome)
         if self.is_open and Position.decode(stored).writer != self.writer:
             raise MigrationError("another respkv import has taken over")
+        if self.is_open and stored.endswith(EVICTED):
+            raise MigrationError(capacity.EVICTED)
+        if self.is_open and stored.endswith(FAILED):
+            raise MigrationError("a command has failed at the target: run the import again")
         return stored
 
     def _take_over(self, partition: int, batch: _Batch) -> Position:

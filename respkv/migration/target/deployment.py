@@ -11,7 +11,7 @@ from respkv.admin.target import Target
 from respkv.backup.writer.capacity import count_keys
 from respkv.backup.writer.pipeline import Router
 from respkv.cluster.view import first_slot
-from respkv.keyspace.positions.imports import FAILED, Imports
+from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.migration.errors import MigrationError
 
@@ -48,9 +48,10 @@ class Position:
 
     @staticmethod
     def decode(stored: bytes) -> "Position":
-        """Return a stored position. After a failed batch, it has no offset."""
-        request, *fields = json.loads(stored.removesuffix(FAILED))
-        return Position(Request(*request), *(fields[:2] if stored.endswith(FAILED) else fields))
+        """Return a stored position. After a failed batch or an eviction, it has no offset."""
+        encoded, _, damage = stored.partition(b"\n")
+        request, *fields = json.loads(encoded)
+        return Position(Request(*request), *(fields[:2] if damage else fields))
 
 
 class Deployment:

@@ -49,6 +49,8 @@ class Translator:
                 return self._without_database(argv)
             if argv[0] in (b"MOVE", b"COPY", b"SWAPDB"):
                 self._check_databases(argv)
+            if argv[0] == b"SWAPDB" and self._request.only_db is not None:
+                return []
             db = self._deployment.database_for(self.db, self._request)
             return [] if db is None else self._in_database(db, argv, time_ms)
         except (ValueError, IndexError, CommandError):

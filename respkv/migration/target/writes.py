@@ -41,7 +41,7 @@ def write_keys(
                 source_db, db = number, batches.deployment.database_for(number, batches.request)
             if db is None or 0 < deadline_ms <= expired_ms:
                 continue
-            if size <= SMALL_BYTES and value[0] == "string":
+            if value[0] == "string" and len(value[1]) <= PIECE_BYTES:
                 if deadline_ms:
                     add(db, key, pack_command((b"SET", key, value[1], b"PXAT", deadline_ms)))
                 else:
@@ -67,7 +67,7 @@ def _commands(
         yield b"DEL", key
     if size <= SMALL_BYTES and type(value[1]) is list:
         yield adding_command(key, value)
-    elif size <= SMALL_BYTES or (value[0] == "string" and len(value[1]) <= PIECE_BYTES):
+    elif size <= SMALL_BYTES:
         yield b"RESTORE", key, 0, seal(dump_value(value, REDIS_8_8), REDIS_8_8)
     else:
         yield from building_commands(key, value)
