@@ -21,7 +21,6 @@ from typing import Any
 
 from bench import report
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
-from bench.backup import backup, large_backup
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
@@ -41,6 +40,8 @@ from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.small_values import small_values
 from bench.snapshot_cost import SNAPSHOT_COST
+from bench.tools.backup import backup, large_backup
+from bench.tools.migration import large_migration, migration
 from bench.write_scaling import write_scaling
 from tests.harness.reference_programs import (
     etcd_server,
@@ -69,6 +70,8 @@ SCENARIOS = {
     "fixtures": fixtures,
     "backup": backup,
     "large-backup": large_backup,
+    "migration": migration,
+    "large-migration": large_migration,
     **SNAPSHOT_COST,
     **FAULTS,
     **LONG_RUNS,

@@ -1,57 +1,28 @@
 """Backups: the lag of `respkv backup follow`, its cost to the nodes, and the speed of a restore."""
 
-import contextlib
-import json
-import os
 import re
-import subprocess
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.driver import Run
 from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import START_SECONDS, Build, Process
-from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.harness.three_nodes import RespkvNodes, cluster_directory
 from bench.large import SCALE
 from bench.report import COMPILED, Figure, Goal, both_builds
 from bench.scenarios import KEYS
+from bench.tools.common import ONE, THREE, deployment, run_tool
 from respkv.backup.generation import find_generations, read_head
 from respkv.backup.store import open_store
 from respkv.backup.times import now_ms
 
-ONE, THREE = "one node", "three nodes"
 RESTORE_SECONDS = {ONE: 20, THREE: 30}
 # Only SAVE takes a snapshot: the log then has a known length, and CPU time varies less.
 NO_AUTO_SNAPSHOT = ("--snapshot-log-bytes", "4gb", "--log-bytes-max", "16gb")
 WRITES = Load("set", clients=32, pipeline=16)
 SAMPLE_SECONDS = 0.05
-
-
-class Standalone(RespkvNodes):
-    """One standalone server, for the load generator of clusters."""
-
-    def __init__(self, build: Build, home: Path, *more: str) -> None:
-        super().__init__(build, home, *more, count=1)
-        (node,) = self.nodes
-        node.argv = build.command(str(node.port), str(node.directory), "always", *more)
-
-    def command_line(self) -> str:
-        """Return the command line as printed in reports."""
-        return self._build.command_line("always", *self._more)
-
-    def is_ready(self) -> bool:
-        """Return whether the server has loaded."""
-        with contextlib.suppress(OSError, RuntimeError), Client(self.nodes[0].port) as client:
-            return client.call(b"PING") == b"PONG"
-        return False
-
-    def endpoints(self) -> list[str]:
-        """Return PORT:TAG,... for `load`."""
-        return [f"{self.nodes[0].port}:{','.join(even_tags())}"]
 
 
 def backup(bench: Bench) -> list[Figure]:
@@ -74,14 +45,6 @@ def large_backup(bench: Bench) -> list[Figure]:
     return [*few, *many, growth]
 
 
-@contextlib.contextmanager
-def _deployment(bench: Bench, build: Build, size: str, *more: str) -> Iterator[RespkvNodes]:
-    with cluster_directory(bench.scratch) as home:
-        nodes = (Standalone if size == ONE else RespkvNodes)(build, home, *more)
-        with running_nodes(nodes):
-            yield nodes
-
-
 def _save(nodes: RespkvNodes) -> None:
     for node in nodes.nodes:
         with Client(node.port, START_SECONDS) as client:
@@ -94,7 +57,7 @@ def _follow(bench: Bench, load: str, size: str) -> list[Figure]:
     cost = Figure(f"backup follow, {size}: more CPU a write", "%", both_builds(Goal("≤", 5)))
     share = Figure(f"backup follow, {size}: RESPKV.BACKUP in the nodes' CPU", "%")
     for build in bench.respkv_builds():
-        with _deployment(bench, build, size, *NO_AUTO_SNAPSHOT) as nodes:
+        with deployment(bench, build, size, *NO_AUTO_SNAPSHOT) as nodes:
             cost.commands[build.name] = nodes.command_line()
             drive_resp(load, nodes, Load("fill", WRITES.clients, WRITES.pipeline), 0, 0)
             for number in range(bench.rounds):
@@ -136,7 +99,7 @@ def _followed_run(
             share = (_serving_seconds(nodes) - serving) / (nodes.cpu_seconds() - cpu)
         finally:
             follow.stop()
-    _run_tool(build, "backup", "release", "--port", port)
+    run_tool(build, "backup", "release", "--port", port)
     return running.result(), lag_ms / 1000, 100 * share
 
 
@@ -161,32 +124,20 @@ def _restore(
     for build in bench.respkv_builds():
         bench.say(f"restore of {what}, {build.name}")
         with cluster_directory(bench.scratch) as url:
-            with _deployment(bench, build, size, *NO_AUTO_SNAPSHOT) as nodes:
+            with deployment(bench, build, size, *NO_AUTO_SNAPSHOT) as nodes:
                 fill = Load("fill", WRITES.clients, WRITES.pipeline, keys)
                 drive_resp(load, nodes, fill, 0, 0)
                 _save(nodes)
                 drive_resp(load, nodes, fill, 0, 0)
                 port = str(nodes.nodes[0].port)
-                create.add(build.name, _run_tool(build, "backup", "create", url, "--port", port)[0])
+                create.add(build.name, run_tool(build, "backup", "create", url, "--port", port)[0])
             for _ in range(rounds):
-                with _deployment(bench, build, size) as nodes:
+                with deployment(bench, build, size) as nodes:
                     port = str(nodes.nodes[0].port)
-                    seconds, megabytes, result = _run_tool(build, "restore", url, "--port", port)
+                    seconds, _, megabytes, result = run_tool(build, "restore", url, "--port", port)
                     restore.commands[build.name] = nodes.command_line()
                 if result["keys"] < 0.99 * keys:  # `load` gives each tag the same number
                     raise RuntimeError(f"only {result['keys']:,} of {keys:,} keys were restored")
                 restore.add(build.name, seconds)
                 memory.add(build.name, megabytes)
     return [create, restore, memory]
-
-
-def _run_tool(build: Build, *words: str | Path) -> tuple[float, float, dict[str, int]]:
-    """Run `respkv WORDS`; return its seconds, its peak memory in MB, and its result."""
-    began = time.perf_counter()
-    with subprocess.Popen([build.program, *words, "--json"], stdout=subprocess.PIPE) as process:
-        assert process.stdout is not None
-        output = process.stdout.read()
-        _, status, usage = os.wait4(process.pid, 0)
-    if status:
-        raise RuntimeError(f"respkv {words[0]} failed: {output.decode()}")
-    return time.perf_counter() - began, usage.ru_maxrss * 1024 / 1e6, json.loads(output)

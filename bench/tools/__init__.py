@@ -1,0 +1,1 @@
+"""Benchmarks of the tools that copy data: backup, restore, import and export."""

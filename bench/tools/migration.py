@@ -1,0 +1,146 @@
+"""Migration: the rate of a file import, and the lag and the cut-over of a live import."""
+
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from itertools import count
+from pathlib import Path
+
+from bench.harness.bench import Bench
+from bench.harness.client import Client
+from bench.harness.processes import START_SECONDS, Build, Process
+from bench.harness.three_nodes import cluster_directory
+from bench.large import SCALE
+from bench.report import COMPILED, Figure, Goal, both_builds
+from bench.scenarios import KEYS
+from bench.tools.common import ONE, THREE, deployment, run_tool
+from respkv.admin.client import RespClient
+from tests.harness.ports import listening_port
+from tests.harness.reference_programs import peer_server
+from tests.harness.wait import wait_until
+
+STRINGS, HASHES = "strings", "small hashes"
+KEYS_PER_SECOND = {(STRINGS, ONE): 150_000, (HASHES, ONE): 50_000, (STRINGS, THREE): 60_000}
+LIVE_KEYS = 100_000
+WRITES_PER_SECOND = 20_000
+BURST_WRITES = 200
+_WRITES = {  # keys of 16 bytes, with 32 bytes or five fields
+    STRINGS: b"'SET', key, redis.sha1hex(n):sub(9)",
+    HASHES: b"'HSET', key, 'name', 'user' .. n, 'age', n % 90, 'city', 'Berlin', 'plan', 'free', "
+    b"'mail', 'user' .. n .. '@example.com'",
+}
+_FILL = b"for n = 1, ARGV[1] do local key = ('key:%%012d'):format(n) redis.call(%b) end"
+
+
+def migration(bench: Bench) -> list[Figure]:
+    """Import a million keys from files of Redis 8.8, and follow one that is under load."""
+    figures = [each for kind, size in KEYS_PER_SECOND for each in _file(bench, kind, size, KEYS)]
+    return figures + _live(bench)
+
+
+def large_migration(bench: Bench) -> list[Figure]:
+    """Import ten million keys: the tool's memory must be that for one million."""
+    return _file(bench, STRINGS, ONE, SCALE * KEYS)
+
+
+@contextmanager
+def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
+    """Yield the port of a server with these keys."""
+    server, port = Process(home / "redis"), listening_port()
+    options = "--dir", str(home), "--save", "", "--repl-diskless-sync-delay", "0"
+    server.launch([peer_server("redis-8"), "--bind", "127.0.0.1", "--port", str(port), *options])
+
+    def is_filled() -> bool:
+        with suppress(ConnectionRefusedError), Client(port, 10 * START_SECONDS) as client:
+            client.call(b"EVAL", _FILL % _WRITES[kind], b"0", b"%d" % keys)
+            return True
+        return False
+
+    try:
+        wait_until(is_filled, server.log_end)
+        yield port
+    finally:
+        server.stop()
+
+
+def _file(bench: Bench, kind: str, size: str, keys: int) -> list[Figure]:
+    what = f"import of {keys:,} {kind}, {size}"
+    rate = Figure(what, "keys/s", {COMPILED: [Goal("≥", KEYS_PER_SECOND[kind, size])]})
+    tool_cpu = Figure(f"{what}: CPU of the tool for a key", "µs")
+    node_cpu = Figure(f"{what}: CPU of the nodes for a key", "µs")
+    memory = Figure(f"{what}: peak memory of the tool", "MB", both_builds(Goal("≤", 100)))
+    with cluster_directory(bench.scratch) as home:
+        with _redis(home, kind, keys) as port, Client(port, 10 * START_SECONDS) as client:
+            client.call(b"SAVE")
+        for build in bench.respkv_builds() * bench.rounds:
+            bench.say(f"{what}, {build.name}")
+            with deployment(bench, build, size) as nodes:
+                before = nodes.cpu_seconds()
+                run = run_tool(
+                    build, "import", home / "dump.rdb", "--port", str(nodes.nodes[0].port)
+                )
+                node_cpu.add(build.name, 1e6 * (nodes.cpu_seconds() - before) / keys)
+                rate.commands[build.name] = nodes.command_line()
+            rate.add(build.name, run.result["keys"] / run.seconds)
+            tool_cpu.add(build.name, 1e6 * run.cpu_seconds / keys)
+            memory.add(build.name, run.megabytes)
+    return [rate, tool_cpu, node_cpu, memory]
+
+
+def _live(bench: Bench) -> list[Figure]:
+    what = f"live import at {WRITES_PER_SECOND:,} writes/s"
+    figures = [
+        Figure(f"{what}: longest lag", "s", {COMPILED: [Goal("≤", 1)]}),
+        Figure(f"{what}: cut-over without the comparison", "s", {COMPILED: [Goal("≤", 1)]}),
+        Figure(f"{what}: comparison", "keys/s"),
+    ]
+    for build in bench.respkv_builds() * bench.rounds:
+        bench.say(f"{what}, {build.name}")
+        with (
+            cluster_directory(bench.scratch) as home,
+            _redis(home, STRINGS, LIVE_KEYS) as source,
+            deployment(bench, build, ONE) as nodes,
+        ):
+            measured = _follow(bench, build, home, source, nodes.nodes[0].port)
+            for figure, value in zip(figures, measured, strict=True):
+                figure.add(build.name, value)
+                figure.commands[build.name] = nodes.command_line()
+    return figures
+
+
+def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) -> list[float]:
+    """Return the figures of `_live`. The lag is the age of the last write that a client sees."""
+    tool, stopped, lag = Process(home / "import"), threading.Event(), 0.0
+    tool.launch([build.program, "import", f"redis://127.0.0.1:{source}", "--port", str(target)])
+    with ThreadPoolExecutor(1) as pool, Client(target) as reader, Client(source) as admin:
+        try:
+            wait_until(lambda: reader.call(b"DBSIZE") == LIVE_KEYS, tool.log_end)
+            began = time.monotonic()
+            writing = pool.submit(_write, source, began, stopped)
+            while time.monotonic() < began + bench.seconds:
+                written = float(reader.call(b"GET", b"written") or began)
+                lag = max(lag, time.monotonic() - written)
+                time.sleep(0.02)
+            result = run_tool(build, "import", "--finish", "--port", str(target)).result
+        finally:
+            stopped.set()
+            admin.call(b"CLIENT", b"UNPAUSE")
+            tool.stop()
+        writing.result()
+    return [lag, result["drain_seconds"], result["compared_keys"] / result["compare_seconds"]]
+
+
+def _write(port: int, began: float, stopped: threading.Event) -> None:
+    """Write on a schedule. `written` has the due time, so a slow writer counts as lag too."""
+    with RespClient("127.0.0.1", port, timeout=10 * START_SECONDS) as client:
+        for first in count(0, BURST_WRITES):
+            due = began + first / WRITES_PER_SECOND
+            if stopped.wait(max(0, due - time.monotonic())):
+                return
+            numbers = range(first, first + BURST_WRITES)
+            lines = [b"SET key:%012d %032d\r\n" % (1 + each % LIVE_KEYS, each) for each in numbers]
+            client.send(b"".join(lines) + b"SET written %f\r\n" % due)
+            for _ in range(BURST_WRITES + 1):
+                client.receive()
