@@ -116,7 +116,7 @@ def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) ->
     tool.launch([build.program, "import", f"redis://127.0.0.1:{source}", "--port", str(target)])
     with ThreadPoolExecutor(1) as pool, Client(target) as reader, Client(source) as admin:
         try:
-            wait_until(lambda: reader.call(b"DBSIZE") == LIVE_KEYS, tool.log_end)
+            wait_until(lambda: int(reader.call(b"DBSIZE")) == LIVE_KEYS, tool.log_end)
             began = time.monotonic()
             writing = pool.submit(_write, source, began, stopped)
             while time.monotonic() < began + bench.seconds:
