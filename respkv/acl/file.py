@@ -1,19 +1,26 @@
 """Parses users from an `aclfile`, or from the `user` directives of a configuration file."""
 
+import re
 from hashlib import sha256
+from string import hexdigits
 from typing import Final
 
 from respkv.acl.newer_commands import name_newer_commands
+from respkv.acl.other_versions import with_all_channels, without_foreign_commands
 from respkv.acl.selector import UNKNOWN, BadRule, has_whitespace
 from respkv.acl.user import DEFAULT, Unmatched, User, joined_selectors
 
+_TAB_BEFORE_RULE: Final = re.compile(
+    rb"(?i)\t([-+~%&#<>!(]|all|reset|(on|off|no\w+)\b|\S*sanitize|$)"
+)
 _NO_USER: Final = b"%b should start with user keyword followed by the username. "
 
 
 class AclFile:
     """The users of one file; unusable if it has `errors`, which never reveal a password."""
 
-    def __init__(self) -> None:
+    def __init__(self, grants_all_channels: bool = False) -> None:
+        self._grants_all_channels = grants_all_channels
         self.rules: dict[bytes, bytes] = {}  # by name, as ACL LIST shows them
         self.errors = b""  # worded as in Redis 7.0
         self._words: dict[bytes, list[bytes]] = {}
@@ -42,7 +49,7 @@ class AclFile:
             self.errors += _NO_USER % where
             return
         name = words[1]
-        if has_whitespace(name):  # not echoed: with tabs, the name is the entire line
+        if has_whitespace(name):  # not echoed: it may be the entire line
             self.errors += b"%b: username contains invalid characters. " % where
         elif name in self._words:
             self.errors += b"WARNING: Duplicate user '%b' found on line %d. " % (name, number)
@@ -60,8 +67,11 @@ class AclFile:
         except Unmatched:
             self.errors += b"%b: Unmatched parenthesis in selector definition." % where
             return user
+        if self._grants_all_channels:
+            first, rules = with_all_channels(rules)
+            user.apply(first)
         has_failed = False
-        for rule in rules:
+        for rule in map(without_foreign_commands, rules):
             try:
                 user.apply(rule)
             except BadRule as bad:
@@ -71,14 +81,26 @@ class AclFile:
                 elif not has_failed:
                     self.errors += b"%b: %b. " % (where, bad.reason)
                     has_failed = True
+                    if rule[:1] == b"#" and rule[1:].strip(hexdigits.encode()):
+                        self.errors += b"A comment after the rules needs a space after its #. "
         return user
 
 
-def parse_acl_file(name: bytes, content: bytes) -> AclFile:
-    """Parse an aclfile; only spaces separate words, and there is no quoting."""
-    declared = AclFile()
+def parse_acl_file(name: bytes, content: bytes, grants_all_channels: bool = False) -> AclFile:
+    """Parse an aclfile; spaces and tabs separate words, and there is no quoting."""
+    declared = AclFile(grants_all_channels)
     for number, line in enumerate(content.split(b"\n"), 1):
-        words = [word for word in line.strip(b" \t\r").split(b" ") if word]
+        words = _words_of(line)
         if words and not words[0].startswith(b"#"):
             declared.add(b"%b:%d" % (name, number), number, words)
     return declared
+
+
+def _words_of(line: bytes) -> list[bytes]:
+    """Return the words of a line, up to a # that stands alone among the rules."""
+    words: list[bytes] = []
+    for word in line.strip(b" \t\r").split(b" "):
+        # As in Redis, a password may contain tabs, unless what follows one looks like a rule.
+        is_password = word[:1] in (b">", b"<") and not _TAB_BEFORE_RULE.search(word)
+        words += [word] if is_password else filter(None, word.split(b"\t"))
+    return words[: words.index(b"#", 2)] if b"#" in words[2:] else words

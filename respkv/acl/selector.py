@@ -20,6 +20,9 @@ _MARKS: Final = {READ: b"%R~", WRITE: b"%W~", READ | WRITE: b"~"}
 SYNTAX: Final = b"Syntax error"
 UNKNOWN: Final = b"Unknown command or category name in ACL"
 OF_SUBCOMMAND: Final = b"Allowing first-arg of a subcommand is not supported"
+OF_DATABASES: Final = (
+    b"A user cannot be restricted to databases. Remove 'db=' and 'resetdbs', and use key patterns"
+)
 AFTER_ALL_KEYS: Final = (
     b"Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any "
     b"effect. Try 'resetkeys' to start with an empty list of patterns"
@@ -137,7 +140,9 @@ class Selector:
             self._change(_with_subcommands(_command(word[1:])), allowed=False)
         elif word[:1] == b"+":
             self._allow(word[1:])
-        elif rule:
+        elif word == b"resetdbs" or word.startswith(b"db="):
+            raise BadRule(OF_DATABASES)
+        elif rule and word != b"alldbs":  # Valkey writes that for every user
             raise BadRule(SYNTAX)
 
     def _change(self, names: set[bytes] | list[bytes], allowed: bool) -> None:

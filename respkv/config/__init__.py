@@ -14,6 +14,7 @@ from typing import Any, Final
 from respkv.config.default_user import default_password
 from respkv.config.file import Line, Reader
 from respkv.config.ignored_directives import IGNORED
+from respkv.config.newer_values import substituted
 from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
@@ -124,6 +125,11 @@ class Config:
             arguments = option.words_of(arguments[0])
         if option.adds and arguments != [""]:
             arguments = [*self.text(option.name).split(), *arguments]
+        given, arguments = arguments, substituted(option.name, arguments)
+        if arguments != given:
+            self._warnings.append(
+                f"{where}: '{name} {' '.join(given)}' is not supported; using '{' '.join(arguments)}'"
+            )
         try:
             value = option.value_of(arguments)
         except ValueError as error:
@@ -163,6 +169,22 @@ class Config:
         """The absolute path of `aclfile`. As in Redis, it is relative to `dir` if that was set."""
         directory: str = self["dir"] if "dir" in self.given else ""
         return os.path.abspath(os.path.join(directory, self["aclfile"]))
+
+    def tls_path(self, name: str) -> str:
+        """Return the path that a TLS option names; empty if the option is not set.
+
+        A relative path starts at the working directory or, as in Redis, at `dir` if only that has
+        the file.
+        """
+        path: str = self[name]
+        in_directory = os.path.join(self["dir"], path)
+        is_there = path and not os.path.exists(path) and os.path.exists(in_directory)
+        return in_directory if is_there else path
+
+    @property
+    def grants_all_channels(self) -> bool:
+        """Whether new ACL users may access all channels, as in Redis 6."""
+        return bool(self["acl-pubsub-default"] == "allchannels")
 
     @property
     def rewrites_users(self) -> bool:

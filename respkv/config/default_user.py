@@ -14,7 +14,7 @@ _FULL_ACCESS_RULES: Final = {
     "+@all": "commands",
     "allcommands": "commands",
 }
-_IGNORED_RULES: Final = ("sanitize-payload", "skip-sanitize-payload")
+_IGNORED_RULES: Final = ("sanitize-payload", "skip-sanitize-payload", "alldbs")
 
 
 def default_password(words: list[str], requirepass: str) -> str | None:

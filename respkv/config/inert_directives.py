@@ -13,7 +13,6 @@ from respkv.config.option import Option
 
 # Mutable, and in Redis they describe the data or the clients: see `Option.is_shared`.
 _SHARED: Final = """
-    acl-pubsub-default one-of allchannels|resetchannels = resetchannels
     active-expire-effort number 1 10 = 1
     hll-sparse-max-bytes size 0 max = 3000
     lazyfree-lazy-eviction yes-no = no

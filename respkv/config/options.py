@@ -65,6 +65,14 @@ _OPTIONS: Final = (
         "ACL file, used at startup and by ACL LOAD and ACL SAVE",
     ),
     Option(
+        "acl-pubsub-default",
+        "resetchannels",
+        parsers.one_of("allchannels", "resetchannels"),
+        True,
+        "channels of a new ACL user whose rules name none; files of Redis 6 need allchannels",
+        is_shared=True,
+    ),
+    Option(
         "acllog-max-len",
         "128",
         parsers.number(0, parsers.INT64_MAX),
@@ -269,7 +277,7 @@ _OPTIONS: Final = (
     Option(
         "tracking-table-max-keys",
         "1000000",
-        parsers.number(0, 1 << 40),
+        parsers.number(0, parsers.INT64_MAX),
         True,
         "maximum number of keys tracked for CLIENT TRACKING; 0 means no limit",
         is_shared=True,

@@ -110,3 +110,5 @@ TLS_OPTIONS: Final = (
         "TLS port to advertise to clients; 0 means the value of tls-port",
     ),
 )
+
+TLS_PATHS: Final = [each.name for each in TLS_OPTIONS if each.name.endswith(("-file", "-dir"))]

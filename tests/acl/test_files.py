@@ -20,7 +20,7 @@ ADMIN = "user admin on >sesame ~* &* +@all\n"
 CLOSED = f"user default off\n{ADMIN}"
 FILES = [
     *("", "user", "user a", "USER a on", "user a on\nuser a off", "user a bad worse +nope"),
-    *("user a (+get", 'user a  on   >"x"', "user\ta on", "user a on\tnopass"),
+    *("user a (+get", 'user a  on   >"x"'),
     *("user a <x\n\nuser b #12", "  user a on >x %R~a* &b +get (~c +set)\r\n\r\nuser b reset"),
     *("user default on nopass ~a +@all", "user default on nopass ~* &* +@all", "user a ~* ~b"),
 ]
@@ -90,7 +90,7 @@ def test_startup_loads_the_file_only_if_it_was_edited(tmp_path: Path, save: str)
 
 @pytest.mark.parametrize(
     "line",
-    ["user a sesame", "user a <sesame", "user a (>sesame", "user a\ton\t>sesame", "user a #sesame"],
+    ["user a sesame", "user a <sesame", "user a (>sesame", "user a\von\v>sesame", "user a #sesame"],
 )
 def test_invalid_line_is_reported_without_its_password(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], line: str

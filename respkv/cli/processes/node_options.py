@@ -8,6 +8,7 @@ from respkv.cli.processes.directories import directory_of
 from respkv.cluster.view import PORT_MAX, bus_port, has_tls_links
 from respkv.config import Config, ConfigError, InvalidArgument
 from respkv.config.parsers import ClientListeners, shown_address
+from respkv.config.tls import TLS_PATHS
 
 Address = tuple[str, int]
 
@@ -79,6 +80,7 @@ def configure_node(config: Config, number: int, zone: str, is_first: bool) -> No
         options["cluster-replication-factor"] = "1"
     if config["aclfile"]:
         options["aclfile"] = config.acl_path  # it may be relative to `dir`
+    options |= {name: config.tls_path(name) for name in TLS_PATHS if config[name]}  # likewise
     for name, text in (*options.items(), ("client-listener", str(shifted))):
         config.set(name, text, "processes")
 

@@ -1,12 +1,12 @@
 """Reads certificate expiry dates, which Python's ssl exposes only for a connection's peer."""
 
 import re
-import ssl
+from base64 import b64decode
 from datetime import UTC, datetime
 from typing import Final
 
 _CERTIFICATE: Final = re.compile(
-    "-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----", re.ASCII
+    "-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]+)-----END ", re.ASCII
 )
 _VERSION: Final = 0xA0  # DER tags
 _UTC_TIME: Final = 0x17
@@ -19,7 +19,7 @@ def parse_expiries(pem: str) -> list[float]:
         ValueError: a certificate is corrupt.
     """
     try:
-        return [_not_after(ssl.PEM_cert_to_DER_cert(found)) for found in _CERTIFICATE.findall(pem)]
+        return [_not_after(b64decode(found)) for found in _CERTIFICATE.findall(pem)]
     except IndexError:
         raise ValueError("truncated certificate") from None
 

@@ -10,6 +10,7 @@ import warnings
 from typing import Final, NamedTuple
 
 from respkv.config import Config
+from respkv.config.tls import TLS_PATHS
 from respkv.network.tls.certificates import parse_expiries
 from respkv.network.tls.ciphersuites import choose_suites
 from respkv.network.tls.server import reason_of
@@ -113,7 +114,7 @@ def _key_pair(config: Config, prefix: str) -> KeyPair:
 
 def named(config: Config, option: str) -> OptionValue:
     """Return an option's value with its name."""
-    return OptionValue(option, config[option])
+    return OptionValue(option, config.tls_path(option) if option in TLS_PATHS else config[option])
 
 
 def load_key_pair(context: ssl.SSLContext, key_pair: KeyPair) -> None:

@@ -19,7 +19,7 @@ def declared_users(config: Config) -> AclFile | None:
     if config["aclfile"]:
         declared = read_acl_file(config)
     elif config.declares_users:
-        declared = AclFile()
+        declared = AclFile(config.grants_all_channels)
         for line in config.user_lines:
             words = [b"user", *map(to_bytes, line.words[1:])]
             declared.add(to_bytes(line.where), 0, words)
@@ -36,7 +36,9 @@ def read_acl_file(config: Config) -> AclFile:
     Raises:
         ConfigError: the file cannot be read, or is not a text file.
     """
-    return parse_acl_file(to_bytes(config["aclfile"]), file_text(config.acl_path))
+    return parse_acl_file(
+        to_bytes(config["aclfile"]), file_text(config.acl_path), config.grants_all_channels
+    )
 
 
 # --- the ACL cache in the data directory ---------------------------------------------------------

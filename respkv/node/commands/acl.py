@@ -8,6 +8,7 @@ from typing import Final
 from respkv.acl.commands import ORDERED, load_command
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.file import parse_acl_file
+from respkv.acl.other_versions import with_all_channels
 from respkv.acl.selector import Selector, has_whitespace
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
@@ -143,8 +144,12 @@ def setuser(session: Connection, argv: Argv) -> Reply:
         raise CommandError(b"ERR the username must not be empty")
     if has_whitespace(name):
         raise CommandError(b"ERR Usernames can't contain spaces or null characters")
-    first = session.node.users.rules_of(name) if name == DEFAULT else b""
-    return _change(session, [b"RESPKV.SETUSER", name, first or b"", *argv[3:]], lambda: OK)
+    first, rules = b"", argv[3:]
+    if session.node.config.grants_all_channels:
+        first, rules = with_all_channels(rules)
+    if name == DEFAULT:
+        first = session.node.users.rules_of(name) or b""
+    return _change(session, [b"RESPKV.SETUSER", name, first, *rules], lambda: OK)
 
 
 @command(name="ACL|DRYRUN", arity=-4, flags=_ADMIN, group="server")

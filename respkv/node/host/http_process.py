@@ -153,12 +153,22 @@ class HttpProcess:
     def _tls_arguments(self) -> list[str]:
         config = self._config
         # Without a CA certificate, trust the node's own certificate.
-        ca_file = config["tls-ca-cert-file"] or config["tls-cert-file"]
-        files = {"--cacert": ca_file, "--cacertdir": config["tls-ca-cert-dir"]}
+        ca_file = config.tls_path("tls-ca-cert-file") or config.tls_path("tls-cert-file")
+        files = {"--cacert": ca_file, "--cacertdir": config.tls_path("tls-ca-cert-dir")}
         own = self._client_cert_prefix()
-        files.update({"--cert": config[f"{own}-cert-file"], "--key": config[f"{own}-key-file"]})
+        files.update(
+            {
+                "--cert": config.tls_path(f"{own}-cert-file"),
+                "--key": config.tls_path(f"{own}-key-file"),
+            }
+        )
         return ["--tls", *[word for pair in files.items() if pair[1] for word in pair]]
 
     def _https_arguments(self) -> list[str]:
         config = self._config
-        return ["--https-cert", config["tls-cert-file"], "--https-key", config["tls-key-file"]]
+        return [
+            "--https-cert",
+            config.tls_path("tls-cert-file"),
+            "--https-key",
+            config.tls_path("tls-key-file"),
+        ]
