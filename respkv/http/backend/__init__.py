@@ -1,1 +1,1 @@
-"""The HTTP server's access to the nodes: Redis clients, key operations and cluster status."""
+"""The HTTP server's access to the nodes: Redis clients, logins and key operations."""

@@ -14,7 +14,7 @@ const KEYS_MAX = 50;
 
 let page = null;
 let loaded = {}; // by route: {data} or {error}; missing until the first response
-let threshold = null; // slowlog-log-slower-than, if this user may read it
+let threshold; // slowlog-log-slower-than; undefined until requested, and null if unknown
 const order = { slowlog: "time", commands: "total_ms" };
 
 export function enter(main) {
@@ -23,7 +23,12 @@ export function enter(main) {
   loaded = {};
   for (const route of ["slowlog", "commands", "clients"]) poll(page, route);
   sample();
-  command("CONFIG", "GET", "slowlog-log-slower-than").then(([, value]) => (threshold = Number(value)), () => (threshold = null));
+  threshold = undefined;
+}
+
+async function fetchThreshold() {
+  threshold = null;
+  threshold = await command("CONFIG", "GET", "slowlog-log-slower-than").then(([, value]) => Number(value), () => null);
 }
 
 // Each card loads on its own: a user may lack one permission, and some commands need a quorum.
@@ -76,9 +81,13 @@ function bar(part) {
 const clientName = ({ name, address }) => (name ? `${visible(name)} ${address}` : address);
 
 function slowCommands({ commands, missing_nodes: missing }) {
+  if (threshold === undefined) fetchThreshold();
+  // On an overloaded node, the polls of this page would bury the commands that matter.
+  const listed = commands.filter((row) => row.name !== "respkv-http" || !["INFO", "COMMAND", "SLOWLOG"].includes(row.arguments[0]));
+  const polls = commands.length - listed.length;
   const limit = threshold === null ? "slowlog-log-slower-than" : latency(threshold / 1000);
   const rule = threshold < 0 ? "SLOWLOG is off. To turn it on, run CONFIG SET slowlog-log-slower-than 10000." : `SLOWLOG records commands that run for ${limit} or longer, not counting fsync and replication.`;
-  const rows = sorted("slowlog", commands).map((row) =>
+  const rows = sorted("slowlog", listed).map((row) =>
     h(
       "tr",
       { "data-id": `${row.node}/${row.id}` },
@@ -93,6 +102,7 @@ function slowCommands({ commands, missing_nodes: missing }) {
   return [
     sorter("slowlog", [["time", "Newest"], ["duration_ms", "Slowest"]]),
     rows.length ? [table("Slow log", columns, rows), h("p", { class: "hint" }, rule)] : empty("No slow commands recorded", rule),
+    polls > 0 && h("p", { class: "hint" }, `Not listed: ${plural(polls, "slow poll")} by the HTTP process.`),
     missing.length > 0 && h("p", { class: "hint" }, `The log of ${plural(missing.length, "node")} could not be read.`),
   ];
 }

@@ -63,6 +63,19 @@ class NodeInfo:
         if follows and self.fields.get("redis_mode") == "standalone":
             self.keys = 0  # in replicated mode the leader reports the same keys
 
+    def leads(self, partition: dict[str, Any]) -> bool:
+        """Return whether the node leads one of its partitions, and may still have a quorum.
+
+        A leader that has lost its quorum keeps the role for an election timeout, but serves nothing.
+        """
+        if partition["role"] != "leader":
+            return False
+        replicas = {str(partition["leader"]), *partition["lag"]}
+        reachable = replicas - set(self.fields.get("unreachable_nodes", "").split("/"))
+        voter_sets = [set(each.split("/")) for each in self.fields.get("voter_sets", "").split(",")]
+        quorums = [2 * len(each & reachable) > len(each) for each in voter_sets if each <= replicas]
+        return not quorums or any(quorums)
+
     def number(self, field: str) -> int:
         """Return an integer field, or 0 if it is missing."""
         return int(self.fields.get(field, 0))
@@ -289,7 +302,7 @@ class Collector:
         rows = []
         for partition in range(self._partitions):
             replicas = [
-                (row["term"], row["role"] == "leader", node_id, row)
+                (row["term"], answer.leads(row), node_id, row)
                 for node_id, answer in answers.items()
                 for row in answer.partitions
                 if row["partition"] == partition
@@ -348,7 +361,7 @@ def _node_row(
         host=node["host"],
         port=node["port"],
         up=answer is not None,
-        leads=sum([row["role"] == "leader" for row in partitions]),
+        leads=sum(map(known.leads, partitions)),
         copies=len(partitions),
         keys=known.keys,
         memory_bytes=known.number("used_memory"),

@@ -32,7 +32,8 @@ class Interval:
         lags: Counter[str] = Counter()
         for partition in overview["partitions"]:
             for follower in partition["followers"]:
-                if follower["lag_entries"] is not None:
+                # A new leader assumes that a follower it has not heard from lacks the whole log.
+                if follower["up"] and follower["lag_entries"] is not None:
                     lags[follower["id"]] += follower["lag_entries"]
         for node_id, lag in lags.items():
             self._lag_entries[node_id] = max(lag, self._lag_entries.get(node_id, 0))

@@ -10,11 +10,11 @@ from typing_extensions import TypedDict  # pydantic needs this one before Python
 from respkv.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.http.codec.values import from_base64, text_or_base64
 from respkv.http.overview.model import Overview
-from respkv.http.problems import Problem
+from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import nodes_of, options_of, problems
 
 SEPARATOR: Final = b":"
-SCAN_COUNT: Final = 2000  # one SCAN takes the node about a millisecond
+SCAN_COUNT: Final = 2000  # small enough that other clients hardly wait
 # A request stops scanning when it reaches either limit.
 ROWS_ENOUGH: Final = 1000
 SCAN_SECONDS: Final = 0.2
@@ -95,9 +95,17 @@ async def browse(
 
 
 def _leaderless(overview: Overview) -> set[int]:
-    """Return the partitions to skip. If none has a leader, the scan reports the cause instead."""
+    """Return the partitions to skip.
+
+    Raises:
+        Problem: no partition has a leader.
+    """
+    if not any([node["up"] for node in overview["nodes"]]):
+        return set()  # the nodes may be slow, or deny INFO: let the scan find out
     found = {row["partition"] for row in overview["partitions"] if row["leader"] is None}
-    return found if len(found) < len(overview["partitions"]) else set()
+    if len(found) == len(overview["partitions"]):
+        raise unavailable("No partition has a reachable leader")
+    return found
 
 
 @router.post("/details")

@@ -4,7 +4,6 @@ import asyncio
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
-from redis.exceptions import ResponseError
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME, may_have_issued
@@ -19,7 +18,7 @@ from respkv.http.routes.common import nodes_of, problems
 
 REPLY_TIMEOUT_SECONDS: Final = 3.0  # a slower node is left out
 SAMPLE: Final = 200  # keys sampled per node and request
-SCANS: Final = 8
+SCANS: Final = 32
 SLOW_COMMANDS_MAX: Final = 128  # per node, and in total
 KEYS_MAX: Final = 50  # keys returned
 
@@ -171,8 +170,6 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
                 closed = await nodes_of(request).ask_node(
                     row["host"], row["port"], "CLIENT", "KILL", "ID", client
                 )
-            except ResponseError:
-                raise
             except NODE_ERRORS as error:
                 raise unavailable(str(error)) from None
             if closed:

@@ -97,6 +97,12 @@ def test_keys_are_grouped_filtered_edited_and_deleted_after_a_warning(page, clie
     dialog.get_by_role("button", name="Delete").click()
     expect(region(page, "Keys")).to_contain_text("No matches")
     assert client.exists("scores", "motd") == 1
+    client.hexpire("user:1:profile", 1000, "name")
+    page.evaluate("location.hash = '#data/user:1:profile'")
+    page.get_by_label("Value of name").fill("Ada")
+    page.keyboard.press("Enter")
+    wait_until(lambda: client.hget("user:1:profile", "name") == b"Ada")
+    assert client.httl("user:1:profile", "name")[0] > 0
 
 
 def test_the_pages_agree_and_stop_claiming_health_without_updates(page, client, front):

@@ -4,6 +4,7 @@ import pytest
 
 from respkv.http.overview.activity import Activity
 from respkv.http.overview.clock_offsets import ClockOffsets
+from respkv.http.overview.collector import NodeInfo
 from respkv.http.overview.history import History
 from respkv.keyspace.command_stats import CommandStats
 from respkv.node.stats.activity import activity_fields
@@ -52,6 +53,15 @@ def test_a_rate_is_unknown_while_no_node_answers():
     history.add(overview(1), {"a": Activity()}, 1)
     history.add(overview(2, "down"), {}, 1)
     assert [point["writes_per_second"] for point in history.points(60, 0)] == [0, None]
+
+
+@pytest.mark.parametrize(("unreachable", "leads"), [("", True), ("2/4", True), ("2/3", False)])
+def test_a_leader_without_a_quorum_of_voters_does_not_count(unreachable, leads):
+    node = NodeInfo(
+        f"unreachable_nodes:{unreachable}\r\nvoter_sets:1/2/3,1/4/5\r\n"
+        "partition0:role=leader,leader=1,lag=2:0/3:0/4:9"  # node 4 is a learner
+    )
+    assert node.leads(node.partitions[0]) == leads
 
 
 @pytest.mark.parametrize(("reading", "offset_ms"), [((-0.001, 0.6), 0), ((29.999, 30.001), 30_000)])

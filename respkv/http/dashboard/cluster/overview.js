@@ -137,7 +137,7 @@ function eventCard(overview) {
         "ol",
         { class: "events", tabindex: "0", "aria-label": "Events" },
         events.map((event) =>
-          h("li", { class: event.kind }, h("time", null, moment(event.time)), h("span", null, visible(shortened(event.text)))),
+          h("li", { class: `of-${event.kind}` }, h("time", null, moment(event.time)), h("span", null, visible(shortened(event.text)))),
         ),
       ),
   );

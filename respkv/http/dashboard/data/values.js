@@ -14,7 +14,9 @@ const TEXT_BYTES_MAX = 256 * 1024; // longer strings are read-only
 const SAVE_STRING = `if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2], 'KEEPTTL') return 1`;
 const SAVE_FIELD = `if redis.call('HGET', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
-redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) return 1`;
+local deadline = redis.pcall('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[1])[1] or -1
+redis.call('HSET', KEYS[1], ARGV[1], ARGV[3])
+if deadline > 0 then redis.call('HPEXPIREAT', KEYS[1], deadline, 'FIELDS', 1, ARGV[1]) end return 1`;
 const SAVE_SCORE = `if redis.call('ZSCORE', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
 redis.call('ZADD', KEYS[1], ARGV[3], ARGV[1]) return 1`;
 const SAVE_ITEM = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end

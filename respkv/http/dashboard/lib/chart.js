@@ -29,15 +29,18 @@ function timeTicks({ end, seconds }) {
   return times.map((time) => [time, step < 60 ? clock(time) : clock(time).slice(0, 5)]);
 }
 
-/** Return the path of a series. Unknown values leave a gap, and a value between gaps is a dot. */
-function path(points, value, x, y) {
-  return points
-    .map((point, index) => {
-      if (!isKnown(value(point))) return "";
-      const place = `${x(point.time).toFixed(2)} ${y(value(point)).toFixed(2)}`;
-      return index && isKnown(value(points[index - 1])) ? `L${place}` : `M${place}h0.01`;
-    })
-    .join("");
+/** Draw a series. Unknown values leave a gap, and a value between two gaps is a dot. */
+function line({ colour, value }, points, x, y) {
+  const values = points.map(value);
+  let [joined, lone] = ["", ""];
+  for (const [index, point] of points.entries()) {
+    if (!isKnown(values[index])) continue;
+    const place = `${x(point.time).toFixed(2)} ${y(values[index]).toFixed(2)}`;
+    if (isKnown(values[index - 1])) joined += `L${place}`;
+    else if (isKnown(values[index + 1])) joined += `M${place}`;
+    else lone += `M${place}h0.01`;
+  }
+  return [s("path", { class: `series ${colour}`, d: joined }), s("path", { class: `series lone ${colour}`, d: lone })];
 }
 
 function cursorHandlers(title, redraw) {
@@ -105,7 +108,7 @@ export function chart({ title, series, format, peakMin, whenEmpty }, range, redr
       "svg",
       { viewBox: "0 0 100 100", preserveAspectRatio: "none" },
       s("path", { class: "outage", d: outages.join("") }),
-      series.map(({ colour, value }) => s("path", { class: `series ${colour}`, d: path(points, value, x, y) })).reverse(),
+      series.map((each) => line(each, points, x, y)).reverse(),
     ),
     chosen && upright(x(chosen.time), "cursor"),
     chosen && series.map(({ colour, value }) => isKnown(value(chosen)) && s("circle", { class: colour, r: 3.5, cx: percent(x(chosen.time)), cy: percent(y(value(chosen))) })),
