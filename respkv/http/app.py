@@ -9,7 +9,6 @@ from fastapi.exceptions import RequestValidationError
 from redis.exceptions import ResponseError
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
-from starlette.routing import Match
 
 from respkv import __version__
 from respkv.http.backend.client import Nodes
@@ -25,7 +24,7 @@ from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.prefix import PrefixedLocation
 from respkv.http.middleware.security import AccessGuard
-from respkv.http.middleware.semantics import HeadAndPreconditions
+from respkv.http.middleware.semantics import HeadAndPreconditions, has_route
 from respkv.http.overview.collector import Collector
 from respkv.http.problems import Problem, refused, response_to
 from respkv.http.routes import (
@@ -125,12 +124,5 @@ async def handle_error(request: Request, error: Exception) -> Response:
 
 def _methods_of(request: Request) -> list[str]:
     """Return all methods allowed on the request's path; Starlette lists only one route's."""
-    return [
-        method
-        for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE")
-        if any(
-            route.matches({**request.scope, "method": method.replace("HEAD", "GET")})[0]
-            is Match.FULL
-            for route in request.app.router.routes
-        )
-    ]
+    methods = ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE")
+    return [method for method in methods if has_route(request.scope, method)]

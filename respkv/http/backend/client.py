@@ -16,7 +16,6 @@ import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key 
 from respkv.cluster.view import first_slot
 from respkv.commands.table import READONLY, Argv, keys_of, resolve
 from respkv.errors import CommandError
-from respkv.http.backend.connection import CLIENT_NAME as CLIENT_NAME
 from respkv.http.backend.connection import (
     Address,
     Login,

@@ -2,6 +2,7 @@
 
 from starlette.datastructures import Headers
 from starlette.responses import Response
+from starlette.routing import Match
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from respkv.http.preconditions import ALWAYS, Conditions, conditions_of
@@ -21,7 +22,9 @@ class HeadAndPreconditions:
             Problem: a precondition fails, or cannot be evaluated.
         """
         if scope["type"] == "http":
-            conditions = conditions_of(scope)
+            has_conditions = any(name.startswith(b"if-") for name, _ in scope["headers"])
+            is_checked = has_conditions and has_route(scope, scope["method"])  # 404 and 405 first
+            conditions = conditions_of(scope) if is_checked else ALWAYS
             if scope["method"] == "HEAD":  # on a copy, so that the server still omits the body
                 scope = {**scope, "method": "GET", "is_head": True}
             if conditions is not ALWAYS:
@@ -33,6 +36,12 @@ class HeadAndPreconditions:
                     )
                 send = _conditional(conditions, scope, receive, send)
         await self._app(scope, receive, send)
+
+
+def has_route(scope: Scope, method: str) -> bool:
+    """Return whether the request's path allows a method."""
+    asked = {**scope, "method": "GET" if method == "HEAD" else method}
+    return any(route.matches(asked)[0] is Match.FULL for route in scope["app"].router.routes)
 
 
 def _conditional(conditions: Conditions, scope: Scope, receive: Receive, send: Send) -> Send:
