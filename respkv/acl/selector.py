@@ -157,9 +157,11 @@ class Selector:
         self._change(_with_subcommands(command), allowed=True)
         self._granted_by_name.update(_with_subcommands(command))
 
-    def revoke_unintended(self) -> None:
-        """Finish reading stored rules; see `respkv.acl.newer_commands`."""
-        self.commands -= granted_only_by_name(self.commands) - self._granted_by_name
+    def revoke_unintended(self) -> int:
+        """Finish reading stored rules, and count the revoked commands; see `newer_commands.py`."""
+        revoked = self.commands & (granted_only_by_name(self.commands) - self._granted_by_name)
+        self.commands -= revoked
+        return len(revoked)
 
     def _allow(self, name: bytes) -> None:
         container, bar, last = name.rpartition(b"|")

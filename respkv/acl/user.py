@@ -36,8 +36,7 @@ class User:
         self.selectors: list[Selector] = []
         for rule in joined_selectors(rules.split()):
             self.apply(rule)
-        for selector in (self.root, *self.selectors):
-            selector.revoke_unintended()
+        self.revoked_count = sum(map(Selector.revoke_unintended, (self.root, *self.selectors)))
 
     def apply(self, rule: bytes) -> None:
         """Apply one ACL rule.
@@ -160,6 +159,12 @@ def user_of(rules: bytes) -> User:
         return User(rules)
     except (BadRule, Unmatched):
         return User()
+
+
+def literal_rules(stored: bytes) -> bytes:
+    """Return stored rules in a form that grants the same through ACL SETUSER or an ACL file."""
+    user = user_of(stored)
+    return user.describe() if user.revoked_count else stored
 
 
 def joined_selectors(words: list[bytes]) -> list[bytes]:

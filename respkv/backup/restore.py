@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final
 
-from respkv.acl.user import DEFAULT, joined_selectors, user_of
+from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
 from respkv.admin.client import Refused
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
@@ -257,7 +257,13 @@ class Restore:
 
 
 def _set_user(name: bytes, rules: bytes) -> list[bytes]:
-    return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
+    return [
+        b"ACL",
+        b"SETUSER",
+        name,
+        *_RESET_RULES,
+        *joined_selectors(literal_rules(rules).split()),
+    ]
 
 
 def _text(name: bytes) -> str:

@@ -14,9 +14,10 @@ from respkv.acl.commands import EDITED, NAMES_NEWER_COMMAND, NEED_UPGRADE, START
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.file import AclFile
 from respkv.acl.sort_patterns import sort_denial
-from respkv.acl.user import DEFAULT, User, hash_of, user_of
+from respkv.acl.user import DEFAULT, User, hash_of, literal_rules, user_of
 from respkv.acl.without_quorum import allowed_without_quorum
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
@@ -142,7 +143,10 @@ class AccessControl:
 
     def lines(self, names: list[bytes]) -> list[bytes]:
         """Return these users as ACL LIST shows them."""
-        return [b"user %b %b" % (name, self.rules_of(name) or b"") for name in names]
+        rules = [self.rules_of(name) or b"" for name in names]
+        if self._semantics_in_use() >= NEWER_COMMANDS_SEMANTICS:
+            rules = list(map(literal_rules, rules))
+        return [b"user %b %b" % line for line in zip(names, rules, strict=True)]
 
     def find(self, name: bytes) -> User | None:
         """Return the user with this name, or None."""

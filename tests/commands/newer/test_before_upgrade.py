@@ -77,6 +77,7 @@ def test_stored_rules_name_newer_commands_only_after_the_upgrade(
     for rule in ("-hsetex", "(+DELEX)", "+delex|k"):
         assert UPGRADE in str(node.call("ACL", "SETUSER", "u", rule))
     upgrade(cluster)
+    assert b" -hgetdel" in node.call("ACL", "LIST")[1]  # or ACL SAVE and LOAD would grant it
     write = "ACL DRYRUN u HGETDEL k FIELDS 1 f"
     assert b"no permissions" in node.pipeline(write)[0]
     assert node.pipeline("ACL SETUSER u +hgetdel", write) == [b"OK", b"OK"]
