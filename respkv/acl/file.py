@@ -13,6 +13,7 @@ from respkv.acl.user import DEFAULT, Unmatched, User, joined_selectors
 _TAB_BEFORE_RULE: Final = re.compile(
     rb"(?i)\t([-+~%&#<>!(]|all|reset|(on|off|no\w+)\b|\S*sanitize|$)"
 )
+_UNICODE_SPACE: Final = re.compile(r"[^\S\x00-\x7f]")
 _NO_USER: Final = b"%b should start with user keyword followed by the username. "
 
 
@@ -92,7 +93,10 @@ def parse_acl_file(name: bytes, content: bytes, grants_all_channels: bool = Fals
     for number, line in enumerate(content.split(b"\n"), 1):
         words = _words_of(line)
         if words and not words[0].startswith(b"#"):
+            errors = declared.errors
             declared.add(b"%b:%d" % (name, number), number, words)
+            if declared.errors != errors and _UNICODE_SPACE.search(line.decode(errors="replace")):
+                declared.errors += b"The line has Unicode spaces, which do not separate words. "
     return declared
 
 

@@ -56,7 +56,13 @@ def test_a_password_may_contain_a_tab() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rule", "cause"), [(b"db=1", b"databases"), (b"#ours", b"comment"), (b"-flushal", b"Unknown")]
+    ("rule", "cause"),
+    [
+        (b"db=1", b"databases"),
+        (b"#ours", b"comment"),
+        (b"-flushal", b"Unknown"),
+        ("on\xa0+get".encode(), b"Unicode"),
+    ],
 )
 def test_an_invalid_rule_is_explained(rule: bytes, cause: bytes) -> None:
     assert cause in parse_acl_file(b"users", b"user a " + rule).errors

@@ -34,7 +34,7 @@ READY: Final = b"ready to accept connections"
 # environment, or that respkv refuses.
 NOT_COMPARED: Final = {
     "aclfile", "activedefrag", "cluster-announce-ip", "databases", "dir", "proc-title-template", "replicaof", "slaveof", "tls-cluster",
-    "tls-port", "tls-replication", "tracking-table-max-keys",
+    "tls-port", "tls-replication",
 }  # fmt: skip
 # Precedes the generated lines, because the defaults differ.
 BEGIN: Final = b"""
@@ -68,6 +68,7 @@ bind 127.0.0.1
 loglevel notice
 """
 RESPKV_ONLY: Final = {
+    *[name for name in (*OPTIONS, *ALIASES) if name.startswith("commandlog-")],
     "backup-keep-bytes", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-secret-optional", "cluster-secret-previous", "cluster-secret-previous-file", "cluster-zone", "http-port", "http-tls",
     "log-bytes-max", "log-format", "processes", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
@@ -166,6 +167,8 @@ class Search:
                 self._scratch.read(words, "")
         except ConfigError:
             return False
+        if any(["is not supported; using" in each for each in self._scratch.pop_warnings()]):
+            return False  # a value of a newer server, which Redis 7.0 must refuse
         if words:
             known = self._accepted_arguments.setdefault(words[0].lower(), [])
             if len(known) < KNOWN_MAX:

@@ -37,6 +37,8 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "maxclients": "connections",
     "notify-keyspace-events": "event class letters",
     "requirepass": "string",
+    "commandlog-reply-larger-than": "bytes from -1",
+    "commandlog-request-larger-than": "bytes from -1",
     "save": "seconds, changes; for each point",
     "sentinel-master-name": "name",
     "sentinel-password": "string",

@@ -33,7 +33,7 @@ VALUES = (
 NOT_COMPARED = {
     "port", "bind", "unixsocket", "unixsocketperm", "logfile", "requirepass", "maxclients",
     "loglevel", "cluster-announce-ip", "client-output-buffer-limit",
-    "activedefrag", "oom-score-adj", "replicaof", "tls-port", "dir", "tracking-table-max-keys",
+    "activedefrag", "oom-score-adj", "replicaof", "tls-port", "dir",
     "maxmemory-clients", "proc-title-template", "min-replicas-to-write",
 }  # fmt: skip
 # Redis accepts these, and then fails to apply them because no TLS files are configured.
