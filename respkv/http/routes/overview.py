@@ -4,17 +4,22 @@ import asyncio
 import json
 import time
 from collections.abc import AsyncIterator
-from typing import Annotated
+from typing import Annotated, Final
+from weakref import WeakKeyDictionary
 
 from fastapi import APIRouter, Query, Request
 from starlette.responses import Response, StreamingResponse
 
+from respkv.http.backend.client import Nodes
 from respkv.http.overview.collector import Collector
 from respkv.http.overview.model import HISTORY_SECONDS, Overview, TimeSeries
-from respkv.http.routes.common import problems, require_info
+from respkv.http.routes.common import nodes_of, problems, require_info
 from respkv.http.routes.event_stream import EventStream, event
 
+PERMISSION_SECONDS: Final = 5.0  # for which a stream may outlast its user's permission
+
 router = APIRouter(tags=["cluster"])
+_checked: Final[WeakKeyDictionary[Nodes, float]] = WeakKeyDictionary()  # monotonic time, by user
 
 
 @router.get("/overview")
@@ -42,7 +47,20 @@ async def history(
 )
 async def events(request: Request) -> Response:
     """Stream the overview once a second as server-sent events."""
-    return EventStream(_overviews(request.app.state.collector), recheck=require_info)
+    return EventStream(_overviews(request.app.state.collector), recheck=_recheck)
+
+
+async def _recheck(request: Request) -> None:
+    """Check the permission once for all streams of a user, so that more tabs add no load."""
+    user, now = nodes_of(request), time.monotonic()
+    if now - _checked.setdefault(user, now) < PERMISSION_SECONDS:
+        return
+    previous, _checked[user] = _checked[user], now
+    try:
+        await require_info(request)
+    except BaseException:
+        _checked[user] = previous  # the other streams must find out too
+        raise
 
 
 async def _overviews(collector: Collector) -> AsyncIterator[bytes]:

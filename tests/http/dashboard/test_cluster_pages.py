@@ -160,7 +160,7 @@ def test_a_failover_and_an_outage_are_seen_live_and_nothing_is_lost(page, cluste
     expect(page.locator(".lost")).to_have_text("Lost0")
 
 
-def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
+def test_a_node_is_added_and_removed_and_risky_changes_warn(page, cluster, tmp_path):
     joining = LocalNode(tmp_path / "node", "--cluster-join", f"127.0.0.1:{cluster.port}")
     joining.launch()
     try:
@@ -181,6 +181,8 @@ def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
         expect(page.locator(".node")).to_have_count(3)
         expect(page.get_by_role("heading", name="Moving replicas")).to_have_count(0)
         assert joining.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+        page.get_by_role("button", name="Decrease").click()
+        expect(dialog).to_contain_text("that the cluster tolerates from 1 to 0")
     finally:
         if joining.is_running:
             joining.stop()

@@ -1,6 +1,6 @@
 // Membership on the Nodes page: joining nodes, drain and remove, replica moves, replication factor.
 
-import { post, request } from "../lib/api.js";
+import { command, post, request } from "../lib/api.js";
 import { ask, h, toast } from "../lib/dom.js";
 import { bytes, plural } from "../lib/format.js";
 import { live, nodeOf } from "../lib/live.js";
@@ -40,6 +40,16 @@ async function submit(path, options) {
   }
 }
 
+/** Ask before a request to RESPKV.MEMBERS, adding the cluster's warnings about fault tolerance. */
+async function confirmChange(title, consequence, action, ...argv) {
+  const { warnings } = await command("RESPKV.MEMBERS", "PREVIEW", ...argv).then(JSON.parse, () => ({
+    warnings: ["the effect on fault tolerance could not be checked"],
+  }));
+  return ask(title, [consequence, warnings.map((warning) => h("strong", null, `Warning: ${warning}.`))], action);
+}
+
+const isSharded = () => live.overview.partitions.length > 1; // in replicated mode every node has all data
+
 const send = (method, body) => ({
   method,
   headers: { "Content-Type": "application/json" },
@@ -62,17 +72,19 @@ async function drain(node, member) {
   const text =
     `Other nodes take over its ${plural(member.copies, "replica")} and the partitions it leads. ` +
     "It remains a member without data until you reactivate or remove it.";
-  if (await ask(`Drain ${node.name}?`, text, "Drain"))
+  if (await confirmChange(`Drain ${node.name}?`, text, "Drain", "DRAIN", node.id))
     await submit(`cluster/nodes/${node.id}`, send("PATCH", { duty: "drained" }));
 }
 
 async function remove(node, member) {
   const isReplaced = members.waiting.some((other) => other.address === member.address);
+  const hasSpare = isSharded() && members.members.filter((other) => other !== member && other.duty === "holding").length >= members.copies;
+  const replicas = hasSpare ? `Other nodes take over its ${plural(member.copies, "replica")}.` : "No other node can take over its replicas.";
   const text = member.up
-    ? `Other nodes take over its ${plural(member.copies, "replica")}. It then leaves the cluster permanently, and its process exits.`
+    ? `The node leaves the cluster permanently, and its process exits. ${replicas}`
     : "The node is unreachable, so it is removed immediately and its data is abandoned. It cannot rejoin. " +
-      (isReplaced ? "The new node waiting at its address replaces it." : "Its replicas are rebuilt from the remaining nodes.");
-  if (await ask(`Remove ${node.name}?`, text, "Remove")) await submit(`cluster/nodes/${node.id}`, send("DELETE"));
+      (isReplaced ? "The new node waiting at its address replaces it." : replicas);
+  if (await confirmChange(`Remove ${node.name}?`, text, "Remove", "REMOVE", node.id)) await submit(`cluster/nodes/${node.id}`, send("DELETE"));
 }
 
 export function memberButtons(node) {
@@ -84,7 +96,7 @@ export function memberButtons(node) {
   return h(
     "div",
     { class: "row buttons", "data-id": "member" },
-    member.duty === "holding" ? button("Drain", () => drain(node, member)) : button("Reactivate", reactivate),
+    member.duty === "holding" ? isSharded() && button("Drain", () => drain(node, member)) : button("Reactivate", reactivate),
     member.duty !== "leaving" && button("Remove", () => remove(node, member)),
   );
 }
@@ -168,7 +180,7 @@ function tolerance(replicas) {
 
 async function setCopies(copies) {
   const effect = copies < members.copies ? "One replica of every partition is deleted." : "Every partition is copied to one more node, which needs the memory and disk for it.";
-  if (await ask(`Set the replication factor to ${copies}?`, `${effect} ${tolerance(copies)}`, "Change"))
+  if (await confirmChange(`Set the replication factor to ${copies}?`, `${effect} ${tolerance(copies)}`, "Change", "COPIES", copies))
     await submit("cluster/copies", send("PUT", { copies }));
 }
 
@@ -185,7 +197,7 @@ async function rebalance() {
 }
 
 export function copiesCard() {
-  if (!members || live.overview.partitions.length === 1) return null; // replicated mode: every node has all data
+  if (!members || !isSharded()) return null;
   const { copies } = members;
   const holding = members.members.filter((member) => member.duty === "holding");
   const areUp = members.members.every((member) => member.up); // otherwise the remaining replicas could be on a lost node
