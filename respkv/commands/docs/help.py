@@ -1,6 +1,6 @@
 """The body of each container command's HELP reply.
 
-The unindented syntax lines match those of redis-server 7.0.15, except for DEBUG, which has fewer
+The unindented syntax lines match those of Redis or Valkey, except for DEBUG, which has fewer
 subcommands here. The indented descriptions say what respkv does.
 """
 

@@ -313,8 +313,8 @@ class Dispatcher(Session):
             node.router.submit_watch(self, self.multi.watches, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
             self._retry_soon(command, argv)
-        elif name in ECHOES and (busy := node.busy_error()) and node.router.is_idle(self):
-            node.router.answer(self, busy)  # health checks rely on PING
+        elif name == b"PING" and (busy := node.busy_error()) and node.router.is_idle(self):
+            node.router.answer(self, busy)  # health checks rely on it
         else:
             began = _clock()
             reply = execute(command.handler, self, argv)

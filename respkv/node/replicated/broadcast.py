@@ -170,8 +170,8 @@ class Broadcaster:
                 own = own or CommandError(UNBLOCK_TIMED_OUT)
             answer([own, *replies.values()])
 
-        def run_locally(replies: dict[int, Reply]) -> None:
-            """Run last, and as the client: SKIPME refers to it, and CLIENT KILL may close it."""
+        def kill_locally(replies: dict[int, Reply]) -> None:
+            """Run CLIENT KILL locally last, because it may close the calling client."""
             answer([execute(command.handler, client, argv), *replies.values()])
 
         if command.name in SENT_TO_SILENT_NODES:
@@ -179,8 +179,15 @@ class Broadcaster:
                 self._calls.notify(node, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
-        elif command.name in (b"CLIENT|KILL", b"CLIENT|LIST"):
-            self._call(self._view.reachable_peers(), argv, run_locally)
+        elif command.name == b"CLIENT|LIST":
+            listed = execute(command.handler, client, argv)  # as the client, for SKIPME
+            self._call(
+                self._view.reachable_peers(),
+                argv,
+                lambda replies: answer([listed, *replies.values()]),
+            )
+        elif command.name == b"CLIENT|KILL":
+            self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
         client.wait()
