@@ -24,6 +24,7 @@ CLIENT_NAME: Final = "respkv-http"  # a node closes connections of this name if 
 CONNECTIONS_MAX: Final = 128  # per login and node
 CONNECT_SECONDS: Final = 2.0
 REPLY_TIMEOUT_SECONDS: Final = 10.0
+STEP_WORDS: Final = 20_000  # encoded before other requests get a turn
 IDLE_SECONDS: Final = 30.0  # between two rounds of closing spare connections
 
 
@@ -84,15 +85,16 @@ class Connection(asyncio.Protocol):
         """Close the connection, and discard what has not been sent."""
         self._transport.abort()
 
-    def send(self, commands: Iterable[Sequence[Word]]) -> None:
+    async def send(self, commands: Iterable[Sequence[Word]]) -> None:
         """Send commands.
 
         Raises:
             ConnectionError: nothing was sent.
         """
+        data = await _packed(commands)
         if not self.is_open:
             raise ConnectionError("the node has closed the connection")
-        self._transport.write(b"".join([_pack(tuple(argv)) for argv in commands]))
+        self._transport.write(data)
 
     async def receive(self, count: int = 1) -> list[Any]:
         """Wait for at least `count` replies, and return all that have arrived.
@@ -117,8 +119,22 @@ class Connection(asyncio.Protocol):
 
     async def call(self, *argv: Word) -> Any:
         """Send one command, and return its reply, which may be an error."""
-        self.send([argv])
+        await self.send([argv])
         return (await self.receive())[0]
+
+
+async def _packed(commands: Iterable[Sequence[Word]]) -> bytes:
+    parts, words = [], 0
+    for argv in commands:
+        parts.append(b"*%d\r\n" % len(argv))
+        for first in range(0, len(argv), STEP_WORDS):
+            step = tuple(argv[first : first + STEP_WORDS])
+            parts.append(_pack(step).partition(b"\n")[2])
+            words += len(step)
+            if words >= STEP_WORDS:
+                words = 0
+                await asyncio.sleep(0)
+    return b"".join(parts)
 
 
 def as_reply(parsed: Any) -> Any:
@@ -203,7 +219,7 @@ class Pool:
             if is_atomic:
                 replies = [await _transaction(connection, commands)]
             else:
-                connection.send(commands)
+                await connection.send(commands)
                 replies = await connection.receive(len(commands))
         except BaseException:
             if connection is not None:
@@ -258,7 +274,7 @@ async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]
         raise ConnectionError(str(error)) from None
     if isinstance(begun, ResponseError):
         return begun
-    connection.send([*commands, ["EXEC"]])
+    await connection.send([*commands, ["EXEC"]])
     replies = await connection.receive(len(commands) + 1)
     if isinstance(replies[-1], ResponseError):
         return next(reply for reply in replies if isinstance(reply, ResponseError))

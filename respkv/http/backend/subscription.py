@@ -28,7 +28,7 @@ class Subscription:
             with contextlib.ExitStack() as on_failure:
                 connection = await nodes.pool.connect(address)
                 on_failure.callback(connection.close)
-                connection.send([argv])
+                await connection.send([argv])
                 received = await connection.receive()
                 checked(received[0])
                 on_failure.pop_all()
@@ -48,7 +48,7 @@ class Subscription:
                     async with asyncio.timeout(QUIET_SECONDS):
                         self._received = await self._connection.receive()
                 except TimeoutError:
-                    self._connection.send([["PING"]])
+                    await self._connection.send([["PING"]])
                     self._received = await self._connection.receive()
 
     def close(self) -> None:

@@ -4,6 +4,7 @@ import hashlib
 
 import pytest
 
+from tests.http.api.conftest import run
 from tests.http.test_kv import command
 
 pytestmark = pytest.mark.system
@@ -57,14 +58,20 @@ def test_numbers_keep_their_text_on_every_route(http_standalone, padding):
             assert http.get("/kv/a").content == b'{"value":%b}' % stored
 
 
+def test_a_command_with_many_arguments_arrives_whole(locked):
+    items = [str(number) for number in range(45_000)]
+    assert run(locked, "RPUSH", "many", *items) == len(items)
+    assert run(locked, "LPOP", "many", len(items)) == items
+
+
 def test_a_script_with_upstashs_flag_keeps_its_sha_and_its_other_flags(http):
-    def run(*argv):
+    def upstash(*argv):
         return http.post("/upstash", json=argv).json()
 
     script = "#!lua flags=allow-key-locking,no-writes\nreturn redis.call(ARGV[1], KEYS[1])"
     sha = hashlib.sha1(script.encode()).hexdigest()
-    assert run("EVALSHA", sha, 1, "a", "EXISTS")["error"].startswith("NOSCRIPT ")
-    assert run("SCRIPT", "LOAD", script) == {"result": sha}
-    assert run("SCRIPT", "EXISTS", sha) == {"result": [1]}
-    assert run("EVALSHA", sha, 1, "a", "EXISTS") == {"result": 0}
-    assert "read-only" in run("EVALSHA", sha, 1, "a", "INCR")["error"]
+    assert upstash("EVALSHA", sha, 1, "a", "EXISTS")["error"].startswith("NOSCRIPT ")
+    assert upstash("SCRIPT", "LOAD", script) == {"result": sha}
+    assert upstash("SCRIPT", "EXISTS", sha) == {"result": [1]}
+    assert upstash("EVALSHA", sha, 1, "a", "EXISTS") == {"result": 0}
+    assert "read-only" in upstash("EVALSHA", sha, 1, "a", "INCR")["error"]
