@@ -149,6 +149,8 @@ def connection_class(connect: Callable[[int, float | None], VirtualSocket]) -> t
 
         def set_parser(self, _: type) -> None:
             # The hiredis parser polls a file descriptor, which a virtual socket lacks.
-            super().set_parser(_RESP3Parser if int(self.protocol) == 3 else _RESP2Parser)
+            # Older versions of redis-py set `protocol` later, and then call this again for RESP3.
+            is_resp3 = int(getattr(self, "protocol", 2)) == 3
+            super().set_parser(_RESP3Parser if is_resp3 else _RESP2Parser)
 
     return VirtualConnection
