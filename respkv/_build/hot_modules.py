@@ -28,7 +28,7 @@ OTHERS = {
     "acl/": ("prepared",),
     "commands/": ("arguments", "key_specs", "routing", "sets", "table"),
     "commands/common/": ("blocking", "scores"),
-    "commands/generic/": ("expire", "keys"),
+    "commands/generic/": ("expire", "keys", "once"),
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
@@ -41,6 +41,7 @@ OTHERS = {
     "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
     "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
+    "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("primitives",),
     "keyspace/types/": (
         *("encoding_limits", "field_deadlines", "hash", "list", "list_block", "set"),

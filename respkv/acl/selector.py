@@ -208,6 +208,8 @@ class Selector:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
         if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
+            if name == b"RESPKV.NOTE":  # it accesses no data
+                return None
             if name.startswith(b"RESPKV.IMPORT") and not (  # it runs any write, on any key
                 self.all_keys and self.allows_all_commands()
             ):

@@ -20,13 +20,14 @@ from respkv.backup.history.source import History
 from respkv.backup.progress import progress_bar
 from respkv.backup.writer.capacity import EVICTED, EvictionWatch, count_keys, exceeded_maxmemory
 from respkv.backup.writer.keys import Existing, KeyWriter
-from respkv.backup.writer.pipeline import Router
+from respkv.backup.writer.pipeline import Router, routing_keys
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
 
 MARKER: Final = b"respkv:restore:unfinished"
@@ -100,6 +101,7 @@ class Restore:
         self._now_ms = 0  # by the target's clock
         self._libraries = Libraries()
         self._users = Users()
+        self._forgotten = Forgotten()
 
     def run(self, request: str, is_repeat: bool) -> None:
         """Restore. `request` identifies the command; `is_repeat`: its marker is in the target.
@@ -142,6 +144,7 @@ class Restore:
             self._write_database(writer, database, offset_ms, bar.update)
         writer.select(0)
         self._note_state(keyspace)
+        self._note_requests(keyspace)
 
     def _mark(self, request: str) -> None:
         marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
@@ -221,6 +224,20 @@ class Restore:
         if keyspace.users.version > self._users.version:
             self._users = keyspace.users
 
+    def _note_requests(self, keyspace: Keyspace) -> None:
+        """Note the clients of RESPKV.ONCE. Their replies do not fit the target's partitions."""
+        while keyspace.requests.records:
+            keyspace.requests.forget_oldest(self._now_ms)
+        for chunk in keyspace.requests.forgotten.dump():
+            self._forgotten.merge(chunk)
+
+    def _refuse_repeats(self) -> None:
+        """Have every partition of the target treat the source's clients as expired."""
+        if chunks := list(self._forgotten.dump()):
+            status = json.loads(self._router.call(b"RESPKV.BACKUP", b"STATUS"))
+            for key in routing_keys(status["partitions"]):
+                self._router.call(b"RESPKV.IMPORT", b"FORGET", key, *chunks, key=key)
+
     def _finish(self, request: str, evictions: EvictionWatch) -> None:
         """Restore functions and users, and remove the marker."""
         router, outcome = self._router, self.outcome
@@ -237,6 +254,7 @@ class Restore:
         if evictions.has_evicted():
             self._mark(request)  # the marker may be among them, and the next run needs it
             raise BackupError(EVICTED)
+        self._refuse_repeats()
         for library in self._libraries.by_name.values():
             router.call(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
         default_rules = users.pop(DEFAULT, None)

@@ -16,7 +16,15 @@ from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.append import TrimOptions
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.streams.references import ACKED, DELREF, Policy
-from respkv.commands.table import EXPANDS, INTERNAL, Argv, Command, keys_of
+from respkv.commands.table import (
+    EXPANDS,
+    INTERNAL,
+    Argv,
+    Command,
+    keys_of,
+    resolve_logged,
+    unwrapped,
+)
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -37,6 +45,7 @@ _RANGED_ITEM_BYTES: Final = 200
 
 def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes]:
     """Return roughly the most bytes that an EXPANDS command creates, and the destination key."""
+    command, argv = _called(command, argv)
     name = command.name
     if name.startswith(b"RESTORE"):
         return estimate_payload_memory(argv[3]), argv[1]
@@ -56,6 +65,11 @@ def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, b
     if name in _DIFFERENCES:
         return sizes[0] if sizes else 0, destination
     return sum(sizes), destination
+
+
+def _called(command: Command, argv: Argv) -> tuple[Command, Argv]:
+    call = unwrapped(argv)
+    return (command, argv) if call is argv else (resolve_logged(call), call)
 
 
 def _option_argument(argv: Argv, option: bytes) -> int:
@@ -95,6 +109,7 @@ def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv)
 
     A command with more than LONG_ITEMS is huge.
     """
+    command, argv = _called(command, argv)
     if command.flags & INTERNAL:
         return 0
     if len(argv) > LONG_ITEMS or not is_logged(command, argv):

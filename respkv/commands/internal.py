@@ -15,13 +15,17 @@ TOPOLOGY_KEY: Final = b"register"
 
 @command(name="RESPKV.SWEEP", arity=2, flags=WRITE | INTERNAL, group="internal")
 def sweep(keyspace: Keyspace, argv: Argv) -> int:
-    """Active expiration: remove at most argv[1] expired keys, and as many expired hash fields.
+    """Active expiration: remove at most argv[1] expired keys, hash fields and client records each.
 
     Logging a DEL for each key would be wrong: the key may hold a newer value when the entry is
     applied.
     """
     if keyspace.imports.positions:
         return 0
+    for _ in range(int(argv[1])):
+        if not keyspace.requests.has_expired(keyspace.now_ms):
+            break
+        keyspace.requests.forget_oldest(keyspace.to_unix_ms(keyspace.now_ms))
     keyspace.sweep_fields(int(argv[1]))
     return keyspace.sweep(int(argv[1]))
 

@@ -51,6 +51,8 @@ FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the lo
 EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
 SPECULATIVE: Final = SCRIPT | HOST_DEPENDENT  # the leader executes it before it is logged
 
+ONCE_WORDS: Final = 3  # RESPKV.ONCE, a client and a ticket precede the command that it wraps
+
 # Command tips that tell clients a reply can vary even though the data has not changed.
 VARIES: Final = ("nondeterministic_output",)
 UNORDERED: Final = ("nondeterministic_output_order",)
@@ -188,6 +190,12 @@ def resolve_logged(argv: Argv) -> Command:
     """Resolve a logged command: like `resolve`, but INTERNAL commands are found too."""
     command = TABLE.get(argv[0])
     return command if command is not None and command.flags & INTERNAL else resolve(argv)
+
+
+def unwrapped(argv: Argv) -> Argv:
+    """Return the call that RESPKV.ONCE wraps, or any other call as it is."""
+    is_wrapped = len(argv) > ONCE_WORDS and len(argv[0]) == 11 and argv[0].upper() == b"RESPKV.ONCE"
+    return argv[ONCE_WORDS:] if is_wrapped else argv
 
 
 def resolve_subcommand(container: Command, argv: Argv) -> Command:

@@ -28,6 +28,7 @@ from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
+from respkv.keyspace.positions.forgotten import TIMESTAMP_MIN
 from respkv.keyspace.slots import slot_of
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.clients.internal_client import InternalClient
@@ -141,6 +142,11 @@ class ControlHandler:
         node = self._node
         if self._settings() != self._settings_at_start or node.running_scripts():
             return None
+        records = [
+            one for each in node.replicas() for one in each.keyspace.requests.records.values()
+        ]
+        if any(record.first < TIMESTAMP_MIN for record in records):
+            return None  # the next test may use the same RESPKV.ONCE ids and sequences
         node.pause.end()
         node.scripts.flush()
         node.reset_statistics()

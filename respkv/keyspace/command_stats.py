@@ -168,7 +168,8 @@ class CommandStats:
 
     def name_of(self, handler: Any, argv: list[bytes]) -> str:
         """Return the name of the command that a handler runs."""
-        return self._names.get(handler) or argv[0].decode(errors="replace").lower()
+        name = self._names.get(handler) or argv[0].decode(errors="replace").lower()
+        return argv[3].decode(errors="replace").lower() if name == "respkv.once" else name
 
     def reset(self) -> None:
         """Reset all counts and times (CONFIG RESETSTAT)."""
@@ -181,6 +182,8 @@ class CommandStats:
         spent = self._by_handler.get(handler)
         if spent is not None:
             return spent
+        if argv[0] == b"RESPKV.ONCE":
+            return self._times_of(None, [argv[3]])
         is_named = handler in self._names
         spent = None if is_named else self._by_spelling.get(argv[0])
         if spent is None:

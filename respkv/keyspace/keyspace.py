@@ -27,6 +27,7 @@ from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
+from respkv.keyspace.positions.requests import Requests
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
@@ -122,6 +123,7 @@ class Keyspace:
         self.users: Users = Users()
         self.settings: Settings = Settings()
         self.imports: Imports = Imports()
+        self.requests: Requests = Requests()
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
@@ -835,6 +837,7 @@ class Keyspace:
             yield self.blocked.dump()
         if self.imports.is_used():
             yield self.imports.dump()
+        yield from self.requests.dump()
         for state in (self.libraries, self.users, self.settings):
             if state.version:
                 yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
@@ -865,6 +868,8 @@ class Keyspace:
                     keyspace.blocked.load(joined)
                 elif joined[:1] == b"I":
                     keyspace.imports.load(joined)
+                elif joined[:1] == b"R":
+                    keyspace.requests.load(joined)
                 elif joined[:1] == b"O":
                     keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
                 elif joined[:1] == b"F":

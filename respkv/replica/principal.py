@@ -8,7 +8,7 @@ SELECT.
 from typing import Final
 
 from respkv.acl.sort_patterns import sort_denial
-from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
+from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged, unwrapped
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import AsUser, permissions_in
@@ -43,6 +43,7 @@ class Principal:
         """Return the error if the current ACL no longer permits a command, otherwise None."""
         if self.version >= keyspace.users.version:
             return None
+        argv = unwrapped(argv)
         command = resolve_logged(argv)
         if command.flags & INTERNAL:
             return None
@@ -69,7 +70,7 @@ class Principal:
             refusal = self.refusal(keyspace, argv)
             if refusal is not None:
                 raise refusal
-            if resolve_logged(argv).flags & SCRIPT:
+            if resolve_logged(unwrapped(argv)).flags & SCRIPT:
                 return AsUser(self.name, handler)(keyspace, argv)
             return handler(keyspace, argv)
 

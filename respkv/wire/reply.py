@@ -166,10 +166,11 @@ class Push:
 
 
 class EncodedReply:
-    """A reply that another node has encoded, in the protocol version of the client."""
+    """A reply that is encoded already: in the client's protocol version, or in both."""
 
-    def __init__(self, encoded: bytes) -> None:
+    def __init__(self, encoded: bytes, in_resp3: bytes = b"") -> None:
         self.encoded = encoded
+        self.in_resp3 = in_resp3 or encoded
 
 
 class Several:
@@ -331,7 +332,7 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     elif isinstance(reply, SteppedReply):
         parts.append(encode(reply.finish(), resp))
     elif isinstance(reply, EncodedReply):
-        parts.append(reply.encoded)
+        parts.append(reply.encoded if resp == 2 else reply.in_resp3)
     else:
         raise TypeError(f"{type(reply)} is not a type of reply")
 

@@ -7,7 +7,15 @@ from typing import Final, NamedTuple
 
 import respkv.node.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
 from respkv.backup.history.source import PartitionHistory
-from respkv.commands.table import INTERNAL, SCRIPT, WRITE, keys_of, lookup, resolve_logged
+from respkv.commands.table import (
+    INTERNAL,
+    SCRIPT,
+    WRITE,
+    keys_of,
+    lookup,
+    resolve_logged,
+    unwrapped,
+)
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET
@@ -103,7 +111,7 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
     """Yield the writes of an entry. A script appears as the commands that it called."""
     time_ms = partition.log_range.to_unix_ms(entry.time_ms)
     db, outer_db, user = 0, 0, b""
-    for position, argv in enumerate(commands_in(entry)):
+    for position, argv in enumerate(map(unwrapped, commands_in(entry))):
         name = argv[0].upper()
         if name == b"SELECT":
             db = int(argv[1]) if argv[1].isdigit() else db

@@ -1,6 +1,8 @@
 """Pipelines idempotent requests to the nodes that serve their keys, and repeats them on failure."""
 
+import itertools
 import time
+from bisect import bisect_right
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, TypeVar
@@ -11,6 +13,7 @@ from respkv.admin.client import Refused, RespClient, Unreachable, pack_command
 from respkv.admin.target import Target
 from respkv.backup.errors import BackupError
 from respkv.cluster.info_parser import parse_cluster_nodes
+from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import SLOTS, slot_of
 
 BATCH_REQUESTS: Final = 4_000
@@ -23,6 +26,16 @@ TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING",
 Address = tuple[str, int]
 Request = tuple[bytes, bytes, int]  # a key, encoded commands on its slot, and their number
 Result = TypeVar("Result")
+
+
+def routing_keys(partitions: int) -> list[bytes]:
+    """Return a key of each partition, for commands that address a partition."""
+    firsts = [first_slot(each, partitions) for each in range(partitions)]
+    keys, numbers = dict[int, bytes](), itertools.count()
+    while len(keys) < partitions:
+        key = b"%d" % next(numbers)
+        keys.setdefault(bisect_right(firsts, slot_of(key)), key)
+    return [keys[number] for number in sorted(keys)]
 
 
 class Router:

@@ -131,6 +131,14 @@ def end(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK
 
 
+@_subcommand("FORGET", -4, WRITE | FREES)
+def forget(keyspace: Keyspace, argv: Argv) -> Reply:
+    """FORGET key chunk...: refuse repeats of the RESPKV.ONCE requests that a restored source ran."""
+    for chunk in argv[3:]:
+        keyspace.requests.forgotten.merge(chunk)
+    return OK
+
+
 def is_importable(found: Command) -> bool:
     """Return whether APPLY runs this command: a write that every replica can run for itself."""
     return found.flags & (WRITE | CONNECTION | INTERNAL | SPECULATIVE) == WRITE

@@ -3,16 +3,15 @@
 import json
 from bisect import bisect_right
 from dataclasses import dataclass
-from itertools import count
 from typing import Final
 
 from respkv.admin.client import Refused
 from respkv.admin.target import Target
 from respkv.backup.writer.capacity import count_keys
-from respkv.backup.writer.pipeline import Router
+from respkv.backup.writer.pipeline import Router, routing_keys
 from respkv.cluster.view import first_slot
 from respkv.keyspace.positions.imports import Imports
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import MigrationError
 
 COMMAND: Final = b"RESPKV.IMPORT"
@@ -74,11 +73,7 @@ class Deployment:
         self.databases: int = 1 if self.is_cluster_mode else status["databases"]
         firsts = [first_slot(each, status["partitions"]) for each in range(status["partitions"])]
         self.partition_of_slot = [bisect_right(firsts, slot) - 1 for slot in range(SLOTS)]
-        keys, numbers = dict[int, bytes](), count()
-        while len(keys) < len(firsts):
-            key = b"%d" % next(numbers)
-            keys.setdefault(self.partition_of_slot[slot_of(key)], key)
-        self.routing_keys = [keys[partition] for partition in sorted(keys)]
+        self.routing_keys = routing_keys(status["partitions"])
 
     def close(self) -> None:
         """Close all connections."""

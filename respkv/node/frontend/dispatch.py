@@ -7,6 +7,7 @@ from respkv.acl.prepared import PreparedPermissions
 from respkv.acl.user import DEFAULT, User
 from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.table import (
     ADMIN,
@@ -17,6 +18,7 @@ from respkv.commands.table import (
     MAY_STORE,
     NO_AUTH,
     NO_MULTI,
+    ONCE_WORDS,
     READONLY,
     SCRIPT,
     TABLE,
@@ -24,11 +26,13 @@ from respkv.commands.table import (
     Command,
     lookup,
     resolve,
+    unwrapped,
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
 from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
+from respkv.node.frontend import once
 from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
@@ -55,6 +59,7 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 RETRY_SECONDS: Final = 0.001  # see `_retry_soon`
 LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
+_ONCE: Final = once.ONCE
 _clock: Final = perf_counter  # compiled code would look it up each time
 
 
@@ -91,6 +96,8 @@ class Dispatcher(Session):
                 self._count(command, 1)
                 self._run(command, argvs[0])
                 return
+        elif command is _ONCE and self._submit_once(argvs, raw):
+            return
         for position, argv in enumerate(argvs):
             self._dispatch_checked(argv)
             if self.closing:
@@ -149,6 +156,49 @@ class Dispatcher(Session):
             node.router.submit_read(self, command, argvs)
         return True
 
+    def _submit_once(self, argvs: list[Argv], raw: bytes) -> bool:
+        """Submit a run of RESPKV.ONCE; return False unless it wraps ordinary writes with keys."""
+        node, first = self.node, argvs[0]
+        if len(first) <= ONCE_WORDS or first[0] != _ONCE.name:
+            return False
+        client_id, name = first[1], first[ONCE_WORDS]
+        for argv in argvs:
+            if argv[ONCE_WORDS] != name or argv[1] != client_id:
+                self._dispatch_each(argvs)
+                return True
+        command = TABLE.get(name)
+        checked = [first] if self._prepared is None else argvs
+        if (
+            command is None
+            or command.flags & (NOT_ORDINARY | WRITE) != WRITE
+            or not command.keys[0]
+            or self.transaction is not None
+            or self.tracking is not None
+            or node.memory.refuses
+            or node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS
+            or not self._passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
+        ):
+            return False
+        record = once.record_name(self, client_id)
+        if not record:
+            return False
+        if record != client_id:
+            for argv in argvs:
+                argv[1] = record
+            raw = b"".join([encode_command(argv) for argv in argvs])
+        self._count(command, len(argvs))
+        node.router.submit_write(self, once.wrapper_of(command, True), argvs, raw)
+        return True
+
+    def _dispatch_each(self, argvs: list[Argv]) -> None:
+        for position, argv in enumerate(argvs):
+            self.dispatch([argv], encode_command(argv))
+            if self.closing:
+                break
+            if self.is_waiting:
+                self.wait_with(argvs[position + 1 :])
+                break
+
     def _submit_special(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         """Handle a run of PING, ECHO, EVAL or FCALL. Return False if each call needs `_run`."""
         if self.transaction is not None or self.tracking is not None:
@@ -192,8 +242,13 @@ class Dispatcher(Session):
             node.warn_cross_protocol(self)
             self.abort()
             return
+        sent = argv  # differs from `argv` for RESPKV.ONCE, whose wrapped call is checked
         try:
-            command = resolve(argv)
+            if command is _ONCE:
+                argv = once.wrapped_call(sent)
+                command = once.resolve_wrapped(argv)
+            else:
+                command = resolve(argv)
             flags = command.flags
             if not (self.authenticated or flags & NO_AUTH) and node.users.requires_password:
                 raise CommandError(b"NOAUTH Authentication required.")
@@ -205,9 +260,11 @@ class Dispatcher(Session):
                 if node.loading:
                     self._check_while_loading(command, argv)
                 elif node.users.must_wait(self):
-                    self.wait_with([argv])
+                    self.wait_with([sent])
                     return
                 node.users.check(self, command, argv)
+            if sent is not argv:
+                once.check(node, self, command, sent)
             if command.needs_upgrade(len(argv), node.semantics_in_use()) and not node.loading:
                 raise NeedsUpgrade
             if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
@@ -216,8 +273,10 @@ class Dispatcher(Session):
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
                 node.check_debug(self)
-            if node.guarded and node.must_wait(self, command, self._may_write(command, argv)):
-                self.wait_with([argv])
+            if node.guarded and node.must_wait(
+                self, command, sent is not argv or self._may_write(command, argv)
+            ):
+                self.wait_with([sent])
                 return
         except CommandError as error:
             self.multi.is_broken = True
@@ -234,9 +293,9 @@ class Dispatcher(Session):
             command = without_touch(command)
         self.multi.needs_recheck = True
         if node.monitors:
-            self._run_monitored(command, argv)
+            self._run_monitored(command, sent)
         else:
-            self._run(command, argv)
+            self._run(command, sent)
 
     def _check_while_loading(self, command: Command, argv: Argv) -> None:
         """Raise LOADING unless the ACL known at startup suffices to authorize this command."""
@@ -256,7 +315,7 @@ class Dispatcher(Session):
         if queued is not None and command.name == b"EXEC":
             for _, queued_argv, _ in queued.commands:
                 monitors.report(self, resolve(queued_argv), queued_argv)
-        monitors.report(self, command, argv)
+        monitors.report(self, command, unwrapped(argv))
 
     def _run(self, command: Command, argv: Argv) -> None:
         """Run or queue one command that has passed all checks."""
@@ -287,6 +346,9 @@ class Dispatcher(Session):
     def _submit(self, command: Command, argv: Argv) -> None:
         """Submit one data command."""
         node = self.node
+        if unwrapped(argv) is not argv:
+            once.submit(node, self, command, argv)
+            return
         if may_wait(command, argv):
             node.router.submit_write(self, command, [argv], encode_command(argv))
             if not self.is_waiting:  # else it is held for a leader, and is dispatched again

@@ -2,14 +2,17 @@
 
 from functools import partial
 from typing import Final
+from zlib import crc32
 
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import is_routed
 from respkv.commands.table import (
     CONNECTION,
     DENYOOM,
+    MAY_STORE,
     NO_MULTI,
     PUBSUB,
+    READONLY,
     SCRIPT,
     SPECULATIVE,
     WRITE,
@@ -20,11 +23,12 @@ from respkv.commands.table import (
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
+from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.apply.client_handlers import Publication
-from respkv.replica.apply.transaction import Transaction
+from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.replica.batch import select_in_transaction
 from respkv.replica.protocol.forward import SESSION_SEMANTICS
 from respkv.scripts.cache import is_evalsha, is_function
@@ -44,6 +48,7 @@ NOT_QUEUED: Final = frozenset(
 )
 ABORTED: Final = b"EXECABORT Transaction discarded because of previous errors."
 QUEUED: Final = "QUEUED"
+ALWAYS_CHANGED: Final[Watched] = (0, b"", -1, -1)  # no modification counter is negative
 
 
 class Multi:
@@ -61,11 +66,12 @@ class Multi:
         self._node = node
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
         self._selects = False  # a queued command is SELECT
+        self._reads = False  # a queued data command is not a write
 
     def begin(self, session: Session) -> None:
         """Start queueing commands, for MULTI."""
         session.transaction = Transaction(session)
-        self.is_broken = self.runs_alone = self.needs_recheck = self._selects = False
+        self.is_broken = self.runs_alone = self.needs_recheck = self._selects = self._reads = False
 
     def end(self, session: Session) -> None:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
@@ -96,6 +102,7 @@ class Multi:
         transaction.writes = transaction.writes or flags & WRITE != 0
         transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
         transaction.is_speculative = transaction.is_speculative or flags & SPECULATIVE != 0
+        self._reads = self._reads or flags & READONLY != 0
         self._raws.append(raw)
         for argv in argvs:
             transaction.commands.append((command.handler, argv, False))
@@ -137,6 +144,7 @@ class Multi:
             if not local:
                 self._raws.append(encode_command(argv))
                 transaction.writes = transaction.writes or is_logged(command, argv)
+                self._reads = self._reads or flags & (READONLY | MAY_STORE) != 0
                 transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
         router.answer(session, QUEUED)
 
@@ -165,7 +173,7 @@ class Multi:
         return False
 
     def execute(self, session: Session, argv: Argv) -> None:
-        """Submit the transaction, for EXEC."""
+        """Submit the transaction, for EXEC or for the RESPKV.ONCE that wraps it."""
         transaction = session.transaction
         router = self._node.router
         if transaction is None:
@@ -180,6 +188,9 @@ class Multi:
             self._refuse_queued(session, transaction)
         if isinstance(router, ClusterRouter) and router.holds_exec(session, transaction, argv):
             return
+        if len(argv) > 1:
+            self._add_ticket(session, transaction, argv)
+            argv = [b"EXEC"]
         is_awaited = self.runs_alone
         if transaction.has_scripts:
             if self.runs_alone and transaction.is_speculative and transaction.writes:
@@ -192,6 +203,18 @@ class Multi:
         if self._selects or is_awaited:
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))
+
+    def _add_ticket(self, session: Session, transaction: Transaction, argv: Argv) -> None:
+        """Make the transaction run at most once; with DISCARD, not at all unless it has run."""
+        if argv[3].upper() == b"DISCARD":
+            transaction.watches = [ALWAYS_CHANGED]
+        if transaction.slots is not None and not transaction.slots:
+            return  # cluster mode, and no partition is involved
+        checksum = b"%d" % crc32(b"".join(self._raws))
+        transaction.ticket = [TICKET_COMMAND, record_name(session, argv[1]), argv[2], checksum]
+        transaction.writes = True
+        # Replicas may answer a read differently, so the leader logs the replies.
+        transaction.is_speculative |= self._reads or not self._raws
 
     def _refuse_queued(self, session: Session, transaction: Transaction) -> None:
         """Replace the queued commands that the user is no longer permitted to run with errors."""

@@ -66,6 +66,9 @@ def stats_fields(node: Node) -> dict[str, object]:
             )
         ),
         "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
+        "once_clients": sum([len(keyspace.requests.records) for keyspace in keyspaces]),
+        "once_bytes": sum([keyspace.requests.size for keyspace in keyspaces]),
+        "once_repeats": sum([keyspace.requests.repeats for keyspace in keyspaces]),
         "evicted_clients": 0,
         "evicted_scripts": node.scripts.evicted,
         "total_eviction_exceeded_time": samples.over_limit_total_ms,

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from respkv.acl.visibility import stats_shown_to
-from respkv.commands.table import SCRIPT, Command, resolve
+from respkv.commands.table import SCRIPT, Command, resolve, unwrapped
 from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.dispatch import LATER
@@ -221,7 +221,7 @@ class Broadcaster:
 
     def _fetch_script(self, client: Session, command: Command, argv: Argv) -> bool:
         """Fetch a script that is missing locally from peers; return whether the client waits."""
-        name = argv[1].lower()
+        name = unwrapped(argv)[1].lower()
         scripts = self._node.scripts
         if scripts.knows(name) or name == self._missing_script:
             return False

@@ -144,7 +144,8 @@ class ClusterRouter:
         else:
             slot = next(iter(slots))
             replica = self._leading(slot)
-            follower = None if replica is not None or raws else self._following(connection, slot)
+            needs_leader = replica is not None or raws or transaction.ticket is not None
+            follower = None if needs_leader else self._following(connection, slot)
             if follower is not None:
                 source = self._expecting(connection, self._reply_order(connection), follower)
                 follower.submit_stale_read(source, transaction, [argv])

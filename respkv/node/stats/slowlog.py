@@ -8,7 +8,7 @@ from typing import Final
 from respkv.acl.user import User
 from respkv.acl.visibility import REDACTED, shown_to
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup
+from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup, unwrapped
 from respkv.config import Config
 from respkv.keyspace.command_stats import SLOW_NEVER, CommandStats
 from respkv.node.clients.session import Session
@@ -155,7 +155,7 @@ class SlowCommandRecorder:
         self._stats.on_replies = self._record_replies if measures_replies else None
 
     def _record_slow(self, _: object, argv: Argv, seconds: float, client: object) -> None:
-        command = lookup(argv[0])
+        command = lookup(unwrapped(argv)[0])
         if command is None or command.flags & (INTERNAL | SKIP_SLOWLOG):
             return
         if client is not None and _session_of(client) is None:
@@ -201,6 +201,7 @@ class SlowCommandRecorder:
         threshold, max_length = _OPTIONS[kind]
         if not (argv and 0 <= self._config[threshold] <= amount):
             return
+        argv = unwrapped(argv)
         command = lookup(argv[0])
         if command is None or command.flags & INTERNAL:
             return

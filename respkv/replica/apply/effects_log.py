@@ -7,6 +7,7 @@ position must advance exactly as it will when the payload is replayed.
 
 from typing import Final
 
+from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import BLOCKING, Argv, lookup
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace, Watched
@@ -56,9 +57,10 @@ class EntryEffects:
     def add(self, db: int, argv: Argv) -> None:
         """Log a command called by the running script or transaction; see `Effects`."""
         raw = encode_command(argv)
-        if self.bytes + len(raw) > self._bytes_max:
+        # The reply of a script that has reached a limit must be stored, or it would run again.
+        if self.bytes + len(raw) > self._bytes_max and argv[0] != REPLY_COMMAND:
             raise CommandError(TOO_LONG % self._bytes_max)
-        if self._commands >= COMMANDS_MAX:
+        if self._commands >= COMMANDS_MAX and argv[0] != REPLY_COMMAND:
             raise CommandError(TOO_MANY % COMMANDS_MAX)
         if db != self._called_db:
             self._called_db = db

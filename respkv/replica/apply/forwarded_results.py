@@ -13,13 +13,13 @@ import struct
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import PUBSUB, READONLY, SCRIPT, Argv, lookup
+from respkv.commands.table import PUBSUB, READONLY, SCRIPT, Argv, lookup, unwrapped
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Change
 from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
 from respkv.replica.apply.effects_log import encode_watched, read_watched
 from respkv.replica.apply.speculative_run import Outcome
-from respkv.replica.apply.transaction import DeferredReply, Transaction
+from respkv.replica.apply.transaction import TICKET_COMMAND, DeferredReply, Transaction
 from respkv.replica.batch import LOCAL, Batch, Handler, Item, select_in_transaction
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
@@ -40,7 +40,8 @@ BLOCKED: Final = 0  # kinds of results
 REPLIES: Final = 1
 QUEUED: Final = 2  # replies to a transaction's commands, except its connection-local ones
 CHANGES: Final = 3  # precedes the item's other result
-_RESULT: Final = struct.Struct("<BIQi")  # kind, number of replies or position, timeout, database
+# Kind, number of replies or position, timeout or `Transaction.is_repeat`, database
+_RESULT: Final = struct.Struct("<BIQi")
 _REPLY: Final = struct.Struct("<?I")  # whether it is an error, bytes
 
 ONE_KEY: Final = 0  # kinds of changes
@@ -74,6 +75,8 @@ def encode_items(items: list[Item], may_track: bool) -> bytes:
         if isinstance(handler, Transaction):
             name, resp = _TRANSACTION, _version_after(handler, resp)
             watches += map(encode_watched, handler.watches)
+            if handler.ticket is not None:
+                watches.append(encode_command(handler.ticket))
             argvs = [argv for _, argv, local in handler.commands if not local]
         words = [name, b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
         if may_track and client is not None and client.is_tracking:
@@ -114,6 +117,8 @@ def read_items(payload: bytes, batch: Batch) -> None:
                 items.append((None, handler or _unknown, called, db, kind, principal))
             elif transaction is not None and name == b"RESPKV.WATCHED":
                 transaction.watches.append(read_watched(argv))
+            elif transaction is not None and name == TICKET_COMMAND:
+                transaction.ticket = argv
             elif transaction is not None:
                 handler = _handler(argv, principal.name, is_tracking)
                 transaction.commands.append((handler, argv, False))
@@ -139,7 +144,7 @@ def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     if command.subcommands and len(argv) > 1:
         flags = command.subcommands.get(argv[1].upper(), command).flags
     else:
-        flags = command.flags
+        flags = (lookup(unwrapped(argv)[0]) or command).flags
     handler: Handler = command.handler
     if is_tracking and flags & (READONLY | SCRIPT):
         handler = TrackedRead(handler, flags & SCRIPT != 0, _Read)
@@ -197,7 +202,7 @@ def encode_results(outcomes: list[Outcome], batch: Batch) -> bytes:
             continue
         if isinstance(handler, Transaction) and type(replies[0]) is DeferredReply:
             replies = handler.replies
-            parts.append(_RESULT.pack(QUEUED, len(replies), 0, handler.last_db))
+            parts.append(_RESULT.pack(QUEUED, len(replies), handler.is_repeat, handler.last_db))
         else:
             parts.append(_RESULT.pack(REPLIES, len(replies), 0, 0))
         for reply in replies:
@@ -252,6 +257,7 @@ class Results:
             return [], (count, BlockedReply(timeout_ms))
         replies = [self._reply() for _ in range(count)]
         if kind == QUEUED and isinstance(handler, Transaction):
+            handler.is_repeat = timeout_ms != 0
             return [handler.finish_with(replies, db)], None
         return replies, None
 

@@ -13,7 +13,7 @@ from respkv.entry import COMMANDS, FORWARDED, SEMANTICS, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.effects_log import read_watched
-from respkv.replica.apply.transaction import Transaction, checked, error_reply
+from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import Handler, select_in_transaction
 from respkv.replica.legacy.script_marks import ScriptMarks
@@ -96,6 +96,9 @@ def _read_transaction(
         if handler is None:
             if name == b"EXEC":
                 return transaction
+            if name == TICKET_COMMAND:
+                transaction.ticket = argvs[0]
+                continue
             if name == b"RESPKV.WATCHED":
                 transaction.watches += map(read_watched, argvs)
                 continue

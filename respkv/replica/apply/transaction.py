@@ -2,18 +2,21 @@
 
 import logging
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
+from respkv.commands.generic.once import bounded, kept, remember, revived
 from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, ScriptTooSlow
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
+from respkv.keyspace.positions.requests import MISMATCH, Result
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, Principal
 from respkv.scripts.queued import CachingScript
-from respkv.wire.reply import NULL_ARRAY, Reply, frozen, is_error
+from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
 logger = logging.getLogger(__name__)
@@ -22,6 +25,9 @@ _RERAISED: Final = (
     *(MemoryError, RecursionError, OSError, InvariantViolation),
     *(LogTimeBehind, ScriptTooSlow),
 )
+
+# In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
+TICKET_COMMAND: Final = b"RESPKV.TICKET"
 
 internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
 
@@ -88,9 +94,52 @@ class Transaction:
         self.slots: set[int] | None = None  # of its keys and the watched ones; cluster mode
         self.ran = False  # it was neither aborted by WATCH nor refused
         self.replies: list[Reply] = []  # filled by speculative execution
+        self.ticket: list[bytes] | None = None  # a call of `TICKET_COMMAND`
+        self.is_repeat = False  # its replies are those of an earlier run
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Run all commands, or none (a null array) when a watched key has changed."""
+        if self.ticket is not None:
+            return self._run_once(keyspace, self.ticket)
+        return self._run_all(keyspace)
+
+    def _run_once(self, keyspace: Keyspace, ticket: list[bytes]) -> Reply:
+        """Run the transaction and store its replies, unless it has been run or aborted before."""
+        checksum, effects = int(ticket[3]), keyspace.effects
+        result = keyspace.requests.find(ticket[1], ticket[2], checksum)
+        self.is_repeat = result is not None
+        if result is not None:
+            return self._repeat(keyspace, revived(result.reply))
+        reply = self._run_all(keyspace)
+        if reply is NULL_ARRAY:
+            stored = kept(reply)
+            if isinstance(effects, EntryEffects):  # an aborted MULTI would not store the reply
+                effects.end(keyspace.db_index)
+                keyspace.position += 1
+                effects.begin(keyspace.db_index)
+        else:
+            replies = self.replies
+            if effects is None:
+                replies = reply.items if isinstance(reply, Replies) else reply
+            stored = [kept(replies[at]) for at, each in enumerate(self.commands) if not each[2]]
+        remember(keyspace, ticket[1], ticket[2], Result(checksum, bounded(stored)), effects is None)
+        return reply
+
+    def _repeat(self, keyspace: Keyspace, reply: Reply) -> Reply:
+        """Return the first run's reply. Only the commands that act on the connection run again."""
+        if not isinstance(reply, list):
+            return reply
+        if len(reply) != len([each for each in self.commands if not each[2]]):
+            raise CommandError(MISMATCH)
+        for handler, argv, _ in self.commands:
+            if argv[0].upper() == b"SELECT":
+                execute(handler, keyspace, argv)
+        self.replies, self.last_db = reply, keyspace.db_index
+        if keyspace.effects is None:
+            return self.finish_with(reply, self.last_db)
+        return DeferredReply(partial(self.finish_with, reply, self.last_db))
+
+    def _run_all(self, keyspace: Keyspace) -> Reply:
         effects = keyspace.effects
         if isinstance(effects, EntryEffects):
             return self._run_speculatively(keyspace, effects)
@@ -180,11 +229,14 @@ class Transaction:
         return joined(self.replies)
 
     def finish_with(self, replies: list[Reply], last_db: int) -> Reply:
-        """Merge the leader's replies to a forwarded transaction with the local commands'."""
+        """Merge the replies to a forwarded or repeated transaction with the local commands'."""
         self.ran, self.last_db = True, last_db
         rest = iter(replies)
         self.replies = []
         for handler, argv, local in self.commands:
+            if local and self.is_repeat and argv[0].upper().endswith(b"PUBLISH"):
+                self.replies.append(0)
+                continue
             reply = execute(handler, self.client, argv) if local else next(rest)
             if isinstance(handler, CachingScript):
                 handler.cache_source(argv)

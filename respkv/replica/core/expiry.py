@@ -43,9 +43,10 @@ class Expirer:
                 if not has_past_window:
                     keys = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))
                     named += [(db, key) for key in keys]
-        if has_past_window or has_fields:
+        needs_sweep = has_past_window or has_fields or keyspace.requests.has_expired(now_ms)
+        if needs_sweep:
             replica.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)
-        if self._log_named(replica, named) or has_past_window or has_fields:
+        if self._log_named(replica, named) or needs_sweep:
             self.sweep_serial = replica.proposals.current.serial
 
     def remove_seen(self, replica: ReplicaBase) -> None:

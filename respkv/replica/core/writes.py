@@ -8,7 +8,15 @@ from typing import Final
 
 from respkv.commands.common.blocking import is_blocking, unblock_reply
 from respkv.commands.cost import estimate_elements
-from respkv.commands.table import BLOCKING, EXPANDS, SPECULATIVE, WRITE, Command, resolve_logged
+from respkv.commands.table import (
+    BLOCKING,
+    EXPANDS,
+    SPECULATIVE,
+    WRITE,
+    Command,
+    resolve_logged,
+    unwrapped,
+)
 from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, Discarded, HugeCommand
 from respkv.keyspace.keyspace import Keyspace
@@ -77,8 +85,8 @@ class WritePath(ReadPath):
         if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
                 return
-        elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > 1:
-            self._record_cost(client.db, argvs[0][1], UNPACKED_FACTOR * len(raw))
+        elif len(raw) > RECORDED_WRITE_BYTES and len(call := unwrapped(argvs[0])) > 1:
+            self._record_cost(client.db, call[1], UNPACKED_FACTOR * len(raw))
         self._blocked.log_saved_unblocks(self)
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
@@ -155,6 +163,8 @@ class WritePath(ReadPath):
         batch.is_speculative |= transaction.is_speculative
         self.log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
+        if transaction.ticket is not None:
+            batch.log(encode_command(transaction.ticket))
         for watched in transaction.watches:
             batch.log(encode_watched(watched))
         for raw in raws:

@@ -1,0 +1,112 @@
+"""RESPKV.ONCE client ticket command...: runs a command unless it has run; see replica/DESIGN.md."""
+
+from hashlib import sha1
+from typing import Final
+from zlib import crc32
+
+from respkv.commands.common.effects import run_logged
+from respkv.commands.table import FAST, INTERNAL, READONLY, WRITE, Argv, command, lookup
+from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.requests import Kept, Result, deserialize, serialize, size_of
+from respkv.wire.reply import EncodedReply, Reply, encode
+from respkv.wire.streamed_reply import is_long
+
+REPLY_COMMAND: Final = b"RESPKV.REPLY"
+NOTE_COMMAND: Final = b"RESPKV.NOTE"
+REPLY_BYTES_MAX: Final = 2 << 20  # by `size_of`, which counts both RESP versions
+_TOO_LARGE_LINE: Final = b"-ONCEREPLY the command has run, but its reply was too large to keep\r\n"
+_TOO_LARGE: Final = (_TOO_LARGE_LINE, _TOO_LARGE_LINE)
+_crc32: Final = crc32  # compiled code would look it up each time
+
+
+@command(name="RESPKV.ONCE", arity=-4, flags=WRITE | INTERNAL | FAST, group="internal")
+def once(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Return the stored reply, or else run the command and store its reply."""
+    call = argv[3:]
+    is_logged = keyspace.applying
+    checksum = _crc32(b"\0".join(call)) if is_logged else checksum_of(call)
+    result = keyspace.requests.find(argv[1], argv[2], checksum)
+    if result is not None:
+        return revived(result.reply)
+    called = lookup(call[0])
+    if called is None:
+        raise InvariantViolation(f"unknown command in RESPKV.ONCE: {call[0]!r}")
+    if not is_logged and (
+        called.name.startswith(b"EVALSHA") or (called.name == NOTE_COMMAND and len(call) == 2)
+    ):
+        # Nothing runs: EVALSHA is left only if the script is unknown. So the ticket stays unused.
+        return called.handler(keyspace, call)
+    try:
+        reply = called.handler(keyspace, call)
+    except CommandError as error:
+        remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(error))), is_logged)
+        raise
+    remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(reply))), is_logged)
+    return reply
+
+
+@command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")
+def store_reply(keyspace: Keyspace, argv: Argv) -> None:
+    """Store a reply that only the leader knew. Arguments: client, ticket, checksum, reply."""
+    checksum = int(argv[3])
+    if keyspace.requests.find(argv[1], argv[2], checksum) is None:
+        remember(keyspace, argv[1], argv[2], Result(checksum, deserialize(argv[4])), True)
+
+
+@command(name="RESPKV.NOTE", arity=-2, flags=READONLY | INTERNAL, group="internal", keys=(1, 1, 1),
+         access="not_key")  # fmt: skip
+def note(keyspace: Keyspace, argv: Argv) -> Reply:
+    """NOTE routing-key [text]: reply with the text. Inside RESPKV.ONCE, the first text wins.
+
+    The HTTP process keeps what it knows of an Idempotency-Key this way. It needs no permission.
+    """
+    return argv[2] if len(argv) > 2 else None
+
+
+def checksum_of(call: Argv) -> int:
+    """Return a number that is equal for a call and its repeats, be they EVAL or EVALSHA."""
+    name = call[0].upper()
+    if name.startswith(b"EVALSHA"):
+        call = [call[1].lower(), *call[2:]]
+    elif name.startswith(b"EVAL"):
+        call = [sha1(call[1], usedforsecurity=False).hexdigest().encode(), *call[2:]]
+    elif name == NOTE_COMMAND:
+        call = [name]
+    return _crc32(b"\0".join(call))
+
+
+def remember(
+    keyspace: Keyspace, client: bytes, ticket: bytes, result: Result, is_logged: bool
+) -> None:
+    """Store a result. Unless the command `is_logged`, the other replicas get it as an effect."""
+    if is_logged:
+        keyspace.requests.store(result, keyspace.now_ms, keyspace.now_ms + keyspace.clock_offset_ms)
+    else:
+        checksum = b"%d" % result.checksum
+        run_logged(keyspace, [REPLY_COMMAND, client, ticket, checksum, serialize(result.reply)])
+
+
+def kept(reply: Reply) -> Kept:
+    """Return a reply in a form that is immutable, and independent of the RESP version."""
+    if reply is None or type(reply) is int or isinstance(reply, (bytes, str)):
+        return reply
+    if isinstance(reply, bytearray):
+        return bytes(reply)
+    return _TOO_LARGE if is_long(reply) else (encode(reply, 2), encode(reply, 3))
+
+
+def bounded(reply: Kept) -> Kept:
+    """Return a kept reply, or an error in its place if it is too large."""
+    return reply if size_of(reply) <= REPLY_BYTES_MAX else _TOO_LARGE
+
+
+def revived(reply: Kept) -> Reply:
+    """Reverse `kept`."""
+    if isinstance(reply, list):
+        return [revived(each) for each in reply]
+    if not isinstance(reply, tuple):
+        return reply
+    if reply[0].startswith(b"-"):
+        return CommandError(reply[0][1:-2])
+    return EncodedReply(reply[0], reply[1])

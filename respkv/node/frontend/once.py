@@ -1,0 +1,132 @@
+"""Admits RESPKV.ONCE. The dispatcher checks the wrapped command as if it had been sent alone."""
+
+from functools import cache, partial
+from typing import Final
+
+from respkv.acl.user import DEFAULT
+from respkv.commands.common.blocking import is_blocking
+from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.commands.generic.once import NOTE_COMMAND, checksum_of, once, revived
+from respkv.commands.generic.sort import is_logged
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import (
+    BLOCKING,
+    CONNECTION,
+    DENYOOM,
+    HOST_DEPENDENT,
+    INTERNAL,
+    MAY_STORE,
+    MOVABLE_KEYS,
+    ONCE_WORDS,
+    READONLY,
+    SCRIPT,
+    TABLE,
+    WRITE,
+    Argv,
+    Command,
+    keys_of,
+    resolve,
+)
+from respkv.errors import CommandError, NeedsUpgrade, WrongArity
+from respkv.keyspace.keyspace import Keyspace
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.node.routing.router import ClusterRouter
+from respkv.replica.admission import OUT_OF_MEMORY
+from respkv.wire.reply import Reply
+from respkv.wire.run import encode_command
+
+ONCE: Final = TABLE[b"RESPKV.ONCE"]
+CLIENT_ID_BYTES_MAX: Final = 128
+BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
+IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
+NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
+
+
+def wrapped_call(argv: Argv) -> Argv:
+    """Return the call that RESPKV.ONCE wraps. DISCARD is an EXEC that is bound to abort.
+
+    Raises:
+        CommandError: there is none.
+    """
+    if len(argv) <= ONCE_WORDS:
+        raise WrongArity(b"respkv.once")
+    call = argv[ONCE_WORDS:]
+    return [b"EXEC", *call[1:]] if call[0].upper() == b"DISCARD" else call
+
+
+def resolve_wrapped(call: Argv) -> Command:
+    """Like `resolve`, for a wrapped call."""
+    return TABLE[NOTE_COMMAND] if call[0] == NOTE_COMMAND and len(call) > 1 else resolve(call)
+
+
+def record_name(session: Session, client_id: bytes) -> bytes:
+    """Return the name of a client's record, which no other user's can have; empty if invalid.
+
+    A held command is dispatched again, so the id may be such a name already.
+    """
+    prefix = b"" if session.user_name == DEFAULT else session.user_name + b" "
+    client_id = client_id.removeprefix(prefix)
+    is_valid = 0 < len(client_id) <= CLIENT_ID_BYTES_MAX and b" " not in client_id
+    return prefix + client_id if is_valid else b""
+
+
+def check(node: Node, session: Session, command: Command, argv: Argv) -> None:
+    """Raise CommandError unless RESPKV.ONCE can run `command`, which `argv` wraps."""
+    if node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS and not node.loading:
+        raise NeedsUpgrade
+    if not record_name(session, argv[1]):
+        raise CommandError(BAD_CLIENT_ID)
+    if command.name == b"EXEC":
+        return
+    if session.transaction is not None:
+        raise CommandError(IN_MULTI)
+    call, name = argv[ONCE_WORDS:], command.display_name.encode()
+    if command.flags & (CONNECTION | INTERNAL) and command.name != NOTE_COMMAND:
+        raise CommandError(NOT_COVERED % (name, b"is not a data command"))
+    if is_blocking(command, call):
+        raise CommandError(NOT_COVERED % (name, b"may block"))
+    if isinstance(node.router, ClusterRouter) and not keys_of(command, call):
+        raise CommandError(NOT_COVERED % (name, b"has no key to select a partition"))
+
+
+def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
+    """Submit one call that has passed all checks."""
+    call = argv[ONCE_WORDS:]
+    if command.flags & SCRIPT:
+        command, call = node.scripts.with_source(command, call)
+    argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]
+    writes = is_logged(command, call)
+    wrapper = wrapper_of(resolve_wrapped(call), writes)
+    if node.memory.refuses and writes and command.flags & DENYOOM:
+        node.router.submit_read(session, wrapper.with_handler(_recall), [argv])
+        return
+    wrapper = session.as_user(node.tracking.with_tracking(session, wrapper))
+    node.router.submit_write(session, wrapper, [argv], encode_command(argv))
+
+
+@cache
+def wrapper_of(command: Command, writes: bool) -> Command:
+    """Return RESPKV.ONCE with the flags and the keys of the command that it wraps."""
+    flags = command.flags & ~(BLOCKING | MAY_STORE) | WRITE
+    if not writes:  # replicas may answer a read differently, so the leader logs its reply
+        flags = flags & ~DENYOOM | READONLY | HOST_DEPENDENT
+    first, last, step = command.keys
+    if flags & MOVABLE_KEYS or not first:
+        spec = KeySpec("", (0, 0, 0), unknown=True, finder=partial(_key_positions, command))
+    else:
+        spec = KeySpec("", (first + ONCE_WORDS, last + ONCE_WORDS if last > 0 else last, step))
+    name = f"RESPKV.ONCE {command.display_name}"
+    return Command(name, once, ONCE.arity, flags, (spec,), command.group, (), ())
+
+
+def _key_positions(command: Command, argv: Argv) -> list[int]:
+    return [ONCE_WORDS + at for spec in command.specs for at in spec.find(argv[ONCE_WORDS:])]
+
+
+def _recall(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Above `maxmemory`, answer a repeat and refuse a new write."""
+    result = keyspace.requests.find(argv[1], argv[2], checksum_of(argv[ONCE_WORDS:]))
+    if result is None:
+        raise CommandError(OUT_OF_MEMORY)
+    return revived(result.reply)

@@ -1,0 +1,153 @@
+"""RESPKV.ONCE as any client library sees it, on simulated nodes."""
+
+from collections.abc import Iterator
+from hashlib import sha1
+from typing import Any
+
+import pytest
+
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+
+SCRIPT = "return{redis.call('INCR',KEYS[1]),math.random(1e9)}"
+SHA = sha1(SCRIPT.encode()).hexdigest()
+# Each adds 1 to the key n. ONCE stands for the command, a client id and a sequence.
+REQUESTS = [
+    "ONCE INCR n",
+    "ONCE iNcrByFloat n 1",
+    f"ONCE EVAL {SCRIPT} 1 n",
+    "ONCE EVAL redis.call('INCR',KEYS[1])error() 1 n",
+    "MULTI; INCR n; LPOP n; ZINCRBY {n}z 1.5 m; PING; ONCE EXEC",
+    "WATCH n; MULTI; INCR n; ONCE EXEC",
+    "MULTI; INCR n; GET n; ECHO e; ONCE EXEC",
+    f"MULTI; EVAL {SCRIPT} 1 n; SADD {{n}}s a b c; SPOP {{n}}s; ONCE EXEC",
+]
+
+
+def send(node: SimulatedNode, request: str, ticket: str = "c 1") -> Any:
+    """Return the last reply to commands on a new connection; an error as its code."""
+    lines = request.replace("ONCE", f"RESPKV.ONCE {ticket}").split(";")
+    return _plain(node.pipeline(*[line.split() for line in lines])[-1])
+
+
+def _plain(reply: Any) -> Any:
+    if isinstance(reply, list):
+        return list(map(_plain, reply))
+    return str(reply).split()[0] if isinstance(reply, Exception) else reply
+
+
+@pytest.fixture
+def trio() -> Iterator[SimulatedReplicatedCluster]:
+    with SimulatedReplicatedCluster() as cluster:
+        yield cluster
+        send(cluster.leader(), "DEL last")
+        cluster.advance(0.5)
+        assert len({node.machine.node.replica.keyspace.digest() for node in cluster.nodes}) == 1
+
+
+def send_all(node: SimulatedNode) -> list[Any]:
+    return [send(node, request, f"c{number} 1") for number, request in enumerate(REQUESTS)]
+
+
+@pytest.mark.parametrize("at_leader", [True, False])
+def test_a_repeat_gets_the_first_reply_at_any_node_and_after_restarts(
+    trio: SimulatedReplicatedCluster, at_leader: bool
+) -> None:
+    first = send_all(trio.leader() if at_leader else trio.followers()[0])
+    assert first[4] == [5, "WRONGTYPE", b"1.5", b"PONG"]
+    assert [send_all(node) for node in trio.nodes] == [first] * 3
+    for node in trio.nodes:
+        node.kill()
+    trio.start(*trio.nodes)
+    assert send_all(trio.leader()) == first
+    assert send(trio.leader(), f"SCRIPT FLUSH; ONCE EVALSHA {SHA} 1 n", "c2 1") == first[2]
+    assert int(send(trio.leader(), "GET n")) == len(REQUESTS)
+
+
+def test_cluster_mode_routes_by_the_wrapped_keys() -> None:
+    with SimulatedCluster("--cluster-partitions", "4") as cluster:
+        leader = cluster.leader_of(b"n")
+        first = send_all(leader)
+        other = next(node for node in cluster.nodes if node is not leader)
+        assert send_all(other)[:4] == ["MOVED"] * 4
+        assert send(leader, "ONCE MSET n 1 m 2") == "CROSSSLOT"
+        assert send(leader, "ONCE FLUSHALL") == "ERR"
+        leader.kill()
+        cluster.wait_ready()
+        assert send_all(cluster.leader_of(b"n")) == first
+        assert int(send(cluster.leader_of(b"n"), "GET n")) == len(REQUESTS)
+
+
+def test_sequences_steps_and_refusals(trio: SimulatedReplicatedCluster) -> None:
+    node = trio.followers()[0]
+    tickets = ["5.2", "5.1", "5.2", "9", "5.1", "x", "10.", "10.x", "-1", "1" * 19]
+    replies = [send(node, "ONCE INCR n", f"c {ticket}") for ticket in tickets]
+    assert replies == [1, 2, 1, 3, "ONCESTALE", *["ERR"] * 5]
+    assert send(node, "ONCE DECR n", "c 9") == "ONCEMISMATCH"
+    refused = [
+        "",
+        "INCR",
+        "NOPE",
+        "BLPOP l 0",
+        "PUBLISH c m",
+        "ONCE INCR n",
+        "RESPKV.SWEEP 1",
+        "EXEC",
+    ]
+    assert {send(node, f"ONCE {call}", "c 10") for call in refused} == {"ERR"}
+    assert send(node, "MULTI; ONCE INCR n; EXEC", "c 10") == "EXECABORT"
+    assert send(node, f"ONCE EVALSHA {SHA} 1 n", "c 10") == "NOSCRIPT"
+    send(trio.leader(), f"EVAL {SCRIPT} 1 other")
+    assert send(node, f"ONCE EVALSHA {SHA} 1 n", "c 10")[0] == 4
+    assert send(node, "ONCE GET n; FLUSHALL; ONCE GET n", "c 11") == b"4"
+    assert send(node, "ONCE ZINCRBY z 1.5 m; HELLO 3; ONCE ZINCRBY z 1.5 m", "c 12") == 1.5
+    assert send(node, "respkv.once a 1 INCR n; respkv.once b 1 INCR n; ONCE DECR n", "b 2") == 1
+    assert send(node, "SETRANGE s 3000000 x; ONCE GETDEL s; ONCE GETDEL s", "c 13") == "ONCEREPLY"
+
+
+@pytest.mark.parametrize("read", ["", "GET m;"])
+def test_discard_settles_a_transaction_whose_watches_are_lost(
+    trio: SimulatedReplicatedCluster, read: str
+) -> None:
+    node, queued = trio.followers()[0], f"MULTI; INCR n; PUBLISH news m; {read}"
+    with node.raw_client() as subscriber:
+        subscriber.call("SUBSCRIBE", "news")
+        assert send(node, f"WATCH n; {queued} ONCE EXEC")[:2] == [1, 1]
+        assert send(node, f"{queued} ONCE DISCARD")[:2] == [1, 0]
+    assert send(node, f"{queued} ONCE DISCARD", "c 2") is None
+    assert send(node, f"{queued} ONCE EXEC", "c 2") is None
+    assert send(node, "GET n") == b"1"
+
+
+def test_users_need_the_wrapped_permission_and_share_no_records(
+    trio: SimulatedReplicatedCluster,
+) -> None:
+    node = trio.followers()[0]
+    send(node, "ACL SETUSER ann on >p ~n +incr +eval")
+    assert send(node, "ONCE INCR n") == 1
+    assert send(node, "AUTH ann p; ONCE INCR n; ONCE INCR n") == 2
+    assert "client id" in str(node.call("RESPKV.ONCE", "ann c", "1", "INCR", "n"))
+    for call in ("INCR m", "DECR n"):
+        assert send(node, f"AUTH ann p; ONCE {call}", "c 2") == "NOPERM"
+    for number, each in enumerate(trio.nodes):
+        send(each, "AUTH ann p; ONCE EVAL redis.call('INCR','m') 0", f"d {number}")
+    assert send(node, "GET m") is None
+    assert send(node, "ACL SETUSER ann -incr; AUTH ann p; ONCE INCR n") == "NOPERM"
+
+
+def test_maxmemory_pause_and_tracking_apply(trio: SimulatedReplicatedCluster) -> None:
+    node = trio.leader()
+    with node.raw_client(3) as cache:
+        cache.pipeline("CLIENT TRACKING on", "RESPKV.ONCE cache 1 GET n")
+        assert send(node, "ONCE INCR n") == 1
+        assert list(cache.replies(1)[0]) == [b"invalidate", [b"n"]]
+    send(node, "CONFIG SET maxmemory 1")
+    trio.advance(0.5)
+    assert [send(node, "ONCE INCR n", ticket) for ticket in ("c 1", "c 2")] == [1, "OOM"]
+    send(node, "CONFIG SET maxmemory 0; CLIENT PAUSE 60000 WRITE")
+    trio.spawn(lambda: send(node, "ONCE INCR n", "c 2"))
+    trio.advance(0.5)
+    assert send(node, "GET n") == b"1"
+    send(node, "CLIENT UNPAUSE")
+    trio.advance(0.5)
+    assert send(node, "GET n") == b"2"
+    assert send(node, "ONCE INCR n", "c 2") == 2
