@@ -57,7 +57,7 @@ def test_a_message_from_a_script_is_delivered_once_on_every_node(cluster: Simula
         ]
         for number, keys in enumerate((["0"], ["1", "key"])):
             sender = cluster.leader_of(b"key")
-            assert sender.call("EVAL", script, *keys, f"number {number}") == 0
+            assert sender.call("EVAL", script, *keys, f"number {number}") == 1
             for listener in listeners:
                 assert listener.reply() == [b"message", b"news", b"number %d" % number]
                 assert listener.reply() == [b"message", b"news", b"more"]
@@ -187,7 +187,7 @@ def test_a_script_publishes_to_shard_channels_of_its_slot(cluster: SimulatedClus
     channel = b"channel:{%b}" % key
     script = "return redis.call('SPUBLISH', ARGV[1], 'look')"
     with listening(leader, "SSUBSCRIBE", channel) as listener:
-        assert leader.call("EVAL", script, "1", key, channel) == 0
+        assert leader.call("EVAL", script, "1", key, channel) == 1
         assert listener.reply() == [b"smessage", channel, b"look"]
         for keys in (["1", key], ["0"]):
             refusal = leader.call("EVAL", script, *keys, cluster.key_led_by(leader, "elsewhere"))

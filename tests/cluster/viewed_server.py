@@ -37,6 +37,7 @@ class FakeCluster:
 
     messages_sent = 12
     messages_received = 34
+    peer_bytes = (0, 0)
     publications = PublishCounters(0, 0, 0)
 
     def __init__(self, node: Node, view: ClusterView) -> None:
