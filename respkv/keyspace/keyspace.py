@@ -246,7 +246,9 @@ class Keyspace:
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
         value = self._values.get(key)
-        if value is None or self._is_gone(key, value):
+        if value is None or (
+            (self._deadlines.count or type(value) is Hash) and self._is_gone(key, value)
+        ):
             if not self.applying:
                 self.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -496,7 +498,7 @@ class Keyspace:
     def _emptied(self, key: bytes, hash_: Hash) -> bool:
         """Like `_expired`, for the fields of a hash: return whether all of them have expired."""
         count = hash_.count_expired(max(self.now_ms, 0 if self.applying else self.leader_ms))
-        if not count:
+        if not count or (self.applying and self.imports.positions):
             return False
         is_empty = count == len(hash_)
         if not self.applying:
