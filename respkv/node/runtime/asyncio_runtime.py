@@ -206,8 +206,10 @@ class NodeRuntime(Runtime):
         if not self.failed.done():
             self.failed.set_exception(error)
 
-    def _end_turn(self) -> None:
-        self._turn_requested = False
+    def _end_turn(self, is_another_scheduled: bool = False) -> None:
+        # Forgetting a scheduled call would add one. Work that always requests another turn, such
+        # as a mass expiry, would then run several times between two reads of the sockets.
+        self._turn_requested = is_another_scheduled
         if self._closed:
             return
         if self._answered:  # these clients do not wait for the disk
@@ -248,9 +250,10 @@ class NodeRuntime(Runtime):
         self._note_sync(seconds)
         try:
             # Apply the newly durable entries in this turn, not in the next one.
+            is_scheduled = self._turn_requested
             self._turn_requested = self._in_turn = True
             self.log_writer.synced(lsn)
-            self._end_turn()
+            self._end_turn(is_scheduled)
         except BaseException as failure:
             self.fail(failure)
 
