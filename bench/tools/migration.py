@@ -16,7 +16,6 @@ from bench.large import SCALE
 from bench.report import COMPILED, Figure, Goal, both_builds
 from bench.scenarios import KEYS
 from bench.tools.common import ONE, THREE, deployment, run_tool
-from respkv.admin.client import RespClient
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import peer_server
 from tests.harness.wait import wait_until
@@ -134,7 +133,7 @@ def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) ->
 
 def _write(port: int, began: float, stopped: threading.Event) -> None:
     """Write on a schedule. `written` has the due time, so a slow writer counts as lag too."""
-    with RespClient("127.0.0.1", port, timeout=10 * START_SECONDS) as client:
+    with Client(port, 10 * START_SECONDS) as client:
         for first in count(0, BURST_WRITES):
             due = began + first / WRITES_PER_SECOND
             if stopped.wait(max(0, due - time.monotonic())):
@@ -143,4 +142,4 @@ def _write(port: int, began: float, stopped: threading.Event) -> None:
             lines = [b"SET key:%012d %032d\r\n" % (1 + each % LIVE_KEYS, each) for each in numbers]
             client.send(b"".join(lines) + b"SET written %f\r\n" % due)
             for _ in range(BURST_WRITES + 1):
-                client.receive()
+                client.reply()
