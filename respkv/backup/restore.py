@@ -31,6 +31,7 @@ from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
 
 MARKER: Final = b"respkv:restore:unfinished"
+UNFINISHED_IMPORT: Final = "At that moment an import was unfinished, so keys may be missing."
 PROGRESS_KEYS: Final = 1_000
 # As the rule `reset`, which would also give each user the flag sanitize-payload
 _RESET_RULES: Final = (b"resetpass", b"resetkeys", b"resetchannels", b"clearselectors", b"-@all")
@@ -219,6 +220,8 @@ class Restore:
             self.outcome.warnings.append(
                 "At that moment the source itself was being restored, so it lacked keys."
             )
+        if keyspace.imports.positions and UNFINISHED_IMPORT not in self.outcome.warnings:
+            self.outcome.warnings.append(UNFINISHED_IMPORT)
         if keyspace.libraries.version > self._libraries.version:
             self._libraries = keyspace.libraries
         if keyspace.users.version > self._users.version:

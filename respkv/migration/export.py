@@ -17,6 +17,7 @@ from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
 from respkv.backup.history.stored import StoredHistories
 from respkv.backup.progress import progress_bar
+from respkv.backup.restore import UNFINISHED_IMPORT
 from respkv.backup.store import open_store
 from respkv.keyspace.rdb.file_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
@@ -69,7 +70,7 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
     exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
     exported.warnings += history.warnings
     if is_importing:
-        exported.warnings.append("At that moment an import was unfinished, so keys may be missing.")
+        exported.warnings.append(UNFINISHED_IMPORT)
     if writer.reduced_streams:
         exported.warnings.append(
             f"The state of IDMP or XNACK is lost in {plural(writer.reduced_streams, 'stream')}; "
