@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from respkv.compiled import use_compiled_modules
 
-__all__ = ["Cluster", "Error", "Node", "Server", "__version__"]
+__all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
 __version__ = "0.3.0"
 # What clients are told. Valkey reports the same: 8.x would promise Redis' modules.
 REDIS_VERSION = "7.2.4"
@@ -19,11 +19,20 @@ REDIS_VERSION = "7.2.4"
 is_compiled = use_compiled_modules()
 
 if TYPE_CHECKING:
+    from respkv.client.asynchronous import connect_async
+    from respkv.client.synchronous import connect
     from respkv.embedded.cluster import Cluster, Node
     from respkv.embedded.group import Error
     from respkv.embedded.server import Server
 else:
-    _MODULE_OF = {"Cluster": "cluster", "Error": "group", "Node": "cluster", "Server": "server"}
+    _MODULE_OF = {
+        "Cluster": "embedded.cluster",
+        "Error": "embedded.group",
+        "Node": "embedded.cluster",
+        "Server": "embedded.server",
+        "connect": "client.synchronous",
+        "connect_async": "client.asynchronous",
+    }
 
     def __getattr__(name: str) -> object:
         """Import public names lazily: every server and every pytest run imports this module."""
@@ -31,4 +40,4 @@ else:
             return import_module("respkv.testing")
         if name not in _MODULE_OF:
             raise AttributeError(f"module 'respkv' has no attribute {name!r}")
-        return getattr(import_module(f"respkv.embedded.{_MODULE_OF[name]}"), name)
+        return getattr(import_module(f"respkv.{_MODULE_OF[name]}"), name)

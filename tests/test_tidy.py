@@ -19,7 +19,7 @@ PACKAGE = ROOT / "respkv"
 
 ROWS = {
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
-    "wire": 1, "keyspace": 1,
+    "client": 1, "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
     "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8,
     "backup": 8, "migration": 9, "cli": 10, "embedded": 11, "simulation": 11, "testing": 12,

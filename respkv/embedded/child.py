@@ -28,8 +28,12 @@ class Address(NamedTuple):
     def url(self) -> str:
         """`redis://host:port`, with the password if there is one."""
         password = f":{quote(os.fsencode(self.password), safe='')}@" if self.password else ""
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"redis://{password}{host}:{self.port}"
+        return f"redis://{password}{self.location}"
+
+    @property
+    def location(self) -> str:
+        """`host:port`, as in a URL."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
 class Child:

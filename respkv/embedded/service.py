@@ -73,6 +73,25 @@ class Service(ABC):
         """
         return self._address.url
 
+    def connect(self, **settings: Any) -> Any:
+        """Return a `respkv.connect` client of all nodes, which is closed when they stop."""
+        from respkv.client.synchronous import connect
+
+        client = connect(self._url_of_all, **settings)
+        self._clients.add(client)
+        return client
+
+    async def connect_async(self, **settings: Any) -> Any:
+        """Return a `respkv.connect_async` client of all nodes. The caller must close it."""
+        from respkv.client.asynchronous import connect_async
+
+        return await connect_async(self._url_of_all, **settings)
+
+    @property
+    def _url_of_all(self) -> str:
+        first, *others = [child.address for child in self._group.children]
+        return ",".join([first.url, *[address.location for address in others]])
+
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of each node's log."""
         return self._group.log(lines)

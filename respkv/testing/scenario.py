@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import redis.asyncio
 
+from respkv.client.asynchronous import connect_async
 from respkv.simulation import patches
 from respkv.simulation.stage import ANY_NODE, ScenarioCluster
 from respkv.simulation.world import SECOND, World
@@ -31,6 +32,12 @@ class Simulation:
         """Return a new `redis.asyncio.Redis` or `RedisCluster`; `settings` go to redis-py."""
         self._clients.append(self._kind(host="127.0.0.1", port=ANY_NODE, **settings))
         return self._clients[-1]
+
+    async def connect(self, **settings: Any) -> Any:
+        """Return a new `respkv.connect_async` client, whose writes count once despite retries."""
+        client = await connect_async(self.url, **settings)
+        self._clients.append(client)
+        return client
 
     @property
     def troubled(self) -> bool:

@@ -8,9 +8,12 @@ from pathlib import Path
 
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
+from tests.processes.leader_kills.counters import Counters
 from tests.processes.leader_kills.loop import Workload, run
 
-WORKLOADS: dict[str, Callable[[LocalCluster], Workload]] = {}
+WORKLOADS: dict[str, Callable[[LocalCluster], Workload]] = {
+    "counters": Counters,
+}
 
 
 def prove(directory: Path, names: list[str], kills: int, is_cluster: bool = False) -> list[str]:

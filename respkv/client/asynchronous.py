@@ -1,0 +1,133 @@
+"""`respkv.connect_async`: the asyncio twin of `synchronous.py`."""
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import redis.asyncio
+import redis.asyncio.cluster
+from redis.asyncio.connection import parse_url
+
+from respkv.client.connections import Rotation, async_connection_class
+from respkv.client.queued import Queued, complete, is_part_of_request
+from respkv.client.request import RETRY_SECONDS, Name, Request, Retries, with_own_names
+from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
+
+
+async def connect_async(
+    url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
+) -> Any:
+    """Like `respkv.connect`, for `redis.asyncio`. Close the client with `await client.aclose()`."""
+    if cluster is None:
+        async with _plain(url, Retries(False, retry_seconds), probe_settings(settings)) as probe:
+            cluster = shows_cluster_mode(await probe.execute_command("HELLO"))
+    retries = Retries(cluster, retry_seconds)
+    settings = {"socket_connect_timeout": CONNECT_SECONDS, **settings}
+    if not cluster:
+        return _plain(url, retries, settings)
+    url, addresses = split_url(url)
+    nodes = [redis.asyncio.cluster.ClusterNode(*address) for address in addresses]
+    client: Any = RedisCluster.from_url(url, startup_nodes=nodes, **settings)
+    client.retries = retries
+    # The constructor takes no connection class.
+    manager = client.nodes_manager
+    kind = async_connection_class(manager.connection_kwargs["connection_class"], Rotation([]))
+    manager.connection_kwargs["connection_class"] = kind
+    for node in manager.startup_nodes.values():
+        node.connection_class = kind
+    return await _run(Request(retries), client.initialize)
+
+
+def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> Any:
+    url, addresses = split_url(url)
+    settings = {**parse_url(url), **settings}
+    base = settings.get("connection_class", redis.asyncio.Connection)
+    settings["connection_class"] = async_connection_class(base, Rotation(addresses))
+    is_single = settings.pop("single_connection_client", False)
+    pool = redis.asyncio.ConnectionPool(**settings)
+    client = Redis(connection_pool=pool, single_connection_client=is_single)
+    client.auto_close_connection_pool, client.retries = True, retries
+    return client
+
+
+async def _run(request: Request, attempt: Callable[[], Any]) -> Any:
+    with request:
+        while True:
+            try:
+                return await attempt()
+            except Exception as error:
+                if (seconds := request.pause_after(error)) is None:
+                    raise
+            await asyncio.sleep(seconds)
+
+
+async def _call(client: Any, execute: Any, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
+    if isinstance(args[0], Name):  # redis-py repeats a part of the current request
+        return await execute(*args, **options)
+    request, args = client.retries.request_for(args)
+    return await _run(request, partial(execute, *args, **options))
+
+
+async def _execute(pipeline: Any, execute: Callable[[], Any]) -> Any:
+    if is_part_of_request(pipeline):
+        return await execute()
+    request = Request(pipeline.retries)
+    queued = Queued(pipeline, request)
+
+    async def attempt() -> Any:
+        queued.begin_attempt()
+        return complete(await execute())
+
+    return await _run(request, attempt)
+
+
+class Pipeline(redis.asyncio.client.Pipeline):
+    """A pipeline or transaction that is one request."""
+
+    async def execute(self, *args: Any, **options: Any) -> Any:
+        """Run the queued commands."""
+        return await _execute(self, partial(super().execute, *args, **options))
+
+
+class ClusterPipeline(redis.asyncio.cluster.ClusterPipeline):
+    """A cluster pipeline or transaction that is one request."""
+
+    async def execute(self, *args: Any, **options: Any) -> Any:
+        """Run the queued commands."""
+        return await _execute(self, partial(super().execute, *args, **options))
+
+
+class Redis(redis.asyncio.Redis):
+    """The client for standalone and replicated mode."""
+
+    retries: Retries
+
+    async def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Run a command."""
+        return await _call(self, super().execute_command, args, options)
+
+    def pipeline(self, *args: Any, **options: Any) -> Any:
+        """Return a pipeline."""
+        return self.retries.adopt(super().pipeline(*args, **options), Pipeline)
+
+    def client(self) -> Any:
+        """Return a client with a connection of its own."""
+        return self.retries.adopt(super().client(), Redis)
+
+
+class RedisCluster(redis.asyncio.cluster.RedisCluster):
+    """The client for cluster mode."""
+
+    retries: Retries
+
+    async def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Run a command."""
+        return await _call(self, super().execute_command, args, options)
+
+    def pipeline(self, *args: Any, **options: Any) -> Any:
+        """Return a pipeline."""
+        return self.retries.adopt(super().pipeline(*args, **options), ClusterPipeline)
+
+    def _split_multi_shard_command(self, *args: Any) -> Any:
+        return with_own_names(args[0], super()._split_multi_shard_command(*args))

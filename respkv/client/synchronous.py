@@ -1,0 +1,141 @@
+"""`respkv.connect`."""
+
+# mypy: allow-untyped-calls
+
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import redis
+import redis.cluster
+from redis.connection import parse_url
+
+from respkv.client.connections import Rotation, connection_class
+from respkv.client.queued import Queued, complete, is_part_of_request
+from respkv.client.request import RETRY_SECONDS, Name, Request, Retries, with_own_names
+from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
+
+
+def connect(
+    url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
+) -> Any:
+    """Return a `redis.Redis` or `redis.RedisCluster` that applies each write once, despite retries.
+
+    Args:
+        url: as for `redis.from_url`, but it may name several nodes: `redis://one:6379,two:6379`.
+        cluster: whether the nodes run in cluster mode. By default, one of them is asked.
+        retry_seconds: how long a call is retried after its first failure.
+        settings: passed to redis-py.
+
+    Raises:
+        redis.RedisError: no node answers within `retry_seconds`, or the login is rejected.
+    """
+    if cluster is None:
+        probing = probe_settings(settings)
+        with connect(url, cluster=False, retry_seconds=retry_seconds, **probing) as probe:
+            cluster = shows_cluster_mode(probe.execute_command("HELLO"))
+    url, addresses = split_url(url)
+    retries = Retries(cluster, retry_seconds)
+    settings = {"socket_connect_timeout": CONNECT_SECONDS, **parse_url(url), **settings}
+    base = settings.get("connection_class", redis.Connection)
+    settings["connection_class"] = connection_class(base, Rotation([] if cluster else addresses))
+    client: Any
+    if cluster:
+        # redis-py 5 honours `connection_class` only with a URL, and only if that does not ask for TLS.
+        url = url.replace("rediss://", "redis://", 1)
+        for name in ("host", "port", *([] if settings.get("db") else ["db"])):
+            settings.pop(name, None)
+        nodes = [redis.cluster.ClusterNode(*address) for address in addresses[1:]]
+        settings.setdefault("dynamic_startup_nodes", False)
+        create = partial(RedisCluster, url=url, startup_nodes=nodes, **settings)
+        client = _run(Request(retries), create)
+    else:
+        client = Redis.from_url(url, **settings)
+    client.retries = retries
+    return client
+
+
+def _run(request: Request, attempt: Callable[[], Any]) -> Any:
+    with request:
+        while True:
+            try:
+                return attempt()
+            except Exception as error:
+                if (seconds := request.pause_after(error)) is None:
+                    raise
+            time.sleep(seconds)
+
+
+def _call(client: Any, execute: Any, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
+    if isinstance(args[0], Name):  # redis-py repeats a part of the current request
+        return execute(*args, **options)
+    request, args = client.retries.request_for(args)
+    return _run(request, partial(execute, *args, **options))
+
+
+def _execute(pipeline: Any, execute: Callable[[], Any]) -> Any:
+    if is_part_of_request(pipeline):
+        return execute()
+    request = Request(pipeline.retries)
+    queued = Queued(pipeline, request)
+
+    def attempt() -> Any:
+        queued.begin_attempt()
+        return complete(execute())
+
+    return _run(request, attempt)
+
+
+class Pipeline(redis.client.Pipeline):
+    """A pipeline or transaction that is one request."""
+
+    def execute(self, *args: Any, **options: Any) -> Any:
+        """Run the queued commands."""
+        return _execute(self, partial(super().execute, *args, **options))
+
+
+class ClusterPipeline(redis.cluster.ClusterPipeline):
+    """A cluster pipeline or transaction that is one request."""
+
+    def execute(self, *args: Any, **options: Any) -> Any:
+        """Run the queued commands."""
+        return _execute(self, partial(super().execute, *args, **options))
+
+    def _split_multi_shard_command(self, *args: Any) -> Any:
+        return with_own_names(args[0], super()._split_multi_shard_command(*args))
+
+
+class Redis(redis.Redis):
+    """The client for standalone and replicated mode."""
+
+    retries: Retries
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Run a command."""
+        return _call(self, super().execute_command, args, options)
+
+    def pipeline(self, *args: Any, **options: Any) -> Any:
+        """Return a pipeline."""
+        return self.retries.adopt(super().pipeline(*args, **options), Pipeline)
+
+    def client(self) -> Any:
+        """Return a client with a connection of its own."""
+        return self.retries.adopt(super().client(), Redis)
+
+
+class RedisCluster(redis.cluster.RedisCluster):
+    """The client for cluster mode."""
+
+    retries = Retries(is_cluster=True, seconds=0)  # for the reads of the constructor
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Run a command."""
+        return _call(self, super().execute_command, args, options)
+
+    def pipeline(self, *args: Any, **options: Any) -> Any:
+        """Return a pipeline."""
+        return self.retries.adopt(super().pipeline(*args, **options), ClusterPipeline)
+
+    def _split_multi_shard_command(self, *args: Any) -> Any:
+        return with_own_names(args[0], super()._split_multi_shard_command(*args))

@@ -1,0 +1,142 @@
+"""`respkv.connect` and `connect_async` on connections that lose replies."""
+
+import asyncio
+import inspect
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+import redis
+
+import respkv
+import respkv.node.commands
+from respkv.client.commands import Kind, kind_of
+from respkv.client.url import split_url
+from respkv.commands.common.blocking import is_blocking
+from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, WRITE
+from respkv.testing import Simulation, simulate
+from tests.harness.ports import listening_port
+from tests.processes.leader_kills.__main__ import prove
+from tests.retries.lossy_proxy import LossyProxy
+
+
+class Setup(NamedTuple):
+    client: Any
+    wait: Callable[[Any], Any]  # awaits a result of the asyncio client
+    proxy: LossyProxy
+
+
+@pytest.fixture(scope="module", params=["standalone", "cluster"])
+def service(request: pytest.FixtureRequest) -> Iterator[Any]:
+    is_cluster = request.param == "cluster"
+    with (
+        respkv.Cluster(1, requirepass="p") if is_cluster else respkv.Server(requirepass="p") as one
+    ):
+        yield one
+
+
+@pytest.fixture(params=[respkv.connect, respkv.connect_async])
+def lossy(request: pytest.FixtureRequest, service: Any) -> Iterator[Setup]:
+    with LossyProxy() as proxy, asyncio.Runner() as runner:
+
+        def wait(result: Any) -> Any:
+            return runner.run(result) if inspect.iscoroutine(result) else result
+
+        proxy.target, settings = service.port, {}
+        if isinstance(service, respkv.Cluster):
+            settings["address_remap"] = lambda _: ("127.0.0.1", proxy.port)
+        url = f"redis://:p@127.0.0.1:{listening_port()},127.0.0.1:{proxy.port}/0"  # one is down
+        client = wait(request.param(url, decode_responses=True, **settings))
+        wait(client.flushall())
+        yield Setup(client, wait, proxy)
+        wait(getattr(client, "aclose", client.close)())
+        assert not proxy.marker
+
+
+def test_commands_scripts_and_pipelines_count_once(lossy: Setup) -> None:
+    client, wait, proxy = lossy
+    proxy.lose(b"INCRBY")
+    assert wait(client.incr("n")) == 1
+    proxy.lose(b"XGROUP")
+    assert wait(client.xgroup_create("s", "g", mkstream=True)) is True
+    script = client.register_script(f"return redis.call('INCR', KEYS[1]) -- {proxy.port}")
+    for expected in (2, 3):  # at first, the server lacks the script
+        proxy.lose(b"EVALSHA")
+        assert wait(script(["n"])) == expected
+    pipeline = client.pipeline(transaction=False)
+    pipeline.get("n").incr("n").incr("n").zincrby("z", 1.5, "m").lpop("n")
+    proxy.lose(b"ZINCRBY")
+    *replies, error = wait(pipeline.execute(raise_on_error=False))
+    assert replies == ["3", 4, 5, 1.5]
+    assert "WRONGTYPE" in str(error)
+    proxy.lose(b"DEL")
+    assert wait(client.delete("n", "z", "s")) == 3
+
+
+@pytest.mark.recent_redis_py
+def test_watch_error_means_that_the_transaction_did_not_run(lossy: Setup) -> None:
+    client, wait, proxy = lossy
+
+    def increment(reaches_server: bool) -> Any:
+        pipeline = client.pipeline(transaction=True)
+        wait(pipeline.watch("n"))
+        pipeline.multi()
+        proxy.lose(b"EXEC", reaches_server)
+        return wait(pipeline.incr("n").execute())
+
+    assert increment(True) == [1]
+    with pytest.raises(redis.WatchError):
+        increment(False)
+    proxy.lose(b"EXEC")
+    assert wait(client.pipeline(transaction=True).incr("n").get("n").execute()) == [2, "2"]
+
+
+def test_a_blocking_command_is_not_repeated_and_a_slow_clock_catches_up() -> None:
+    with respkv.Server() as server, LossyProxy() as proxy:
+        proxy.target = server.port
+        horizon = (1 << 52).to_bytes(8, "little")  # in the year 2112
+        server.connect().execute_command("RESPKV.IMPORT", "FORGET", "k", b"RH" + horizon)
+        with respkv.connect(f"redis://127.0.0.1:{proxy.port}") as client:
+            assert client.rpush("l", "a", "b") == 2
+            proxy.lose(b"BLPOP")
+            with pytest.raises(redis.ConnectionError):
+                client.blpop("l")
+            assert client.lrange("l", 0, -1) == [b"b"]
+
+
+def test_the_client_knows_every_data_command() -> None:
+    for each in {one for top in TABLE.values() for one in top.subcommands.values() or [top]}:
+        argv = each.name.split(b"|")
+        if each.flags & (CONNECTION | INTERNAL) or not (each.specs or each.flags & WRITE):
+            expected = {Kind.OTHER, Kind.UNREPEATABLE}
+        elif is_blocking(each, argv):
+            expected = {Kind.UNREPEATABLE}
+        else:
+            expected = {Kind.READ if each.flags & READONLY else Kind.WRITE}
+        assert kind_of(argv, is_cluster=False) in expected, each.name
+
+
+def test_a_url_may_name_several_nodes() -> None:
+    assert split_url("rediss://u:a,b@[::1]:7,two/3?protocol=3") == (
+        "rediss://u:a,b@[::1]:7/3?protocol=3",
+        [("::1", 7), ("two", 6379)],
+    )
+
+
+async def count(simulation: Simulation) -> None:
+    client, total = await simulation.connect(socket_timeout=1), 0
+    while simulation.troubled:
+        assert await client.incr("n") == total + 1
+        assert await client.pipeline().incr("n").incr("n").execute() == [total + 2, total + 3]
+        total += 3
+        await asyncio.sleep(0.02)
+
+
+@pytest.mark.parametrize("is_replicated", [True, False])
+def test_counting_under_simulated_faults(is_replicated: bool) -> None:
+    simulate(count, seeds=[1], seconds=5, one_server=is_replicated)
+
+
+def test_counting_through_a_leader_kill(tmp_path: Path) -> None:
+    assert "200 INCRs counted 200 with" in prove(tmp_path, ["counters"], 1)[0]
