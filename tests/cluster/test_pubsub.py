@@ -157,6 +157,7 @@ def test_shard_channels_are_served_where_their_slot_is_led(
         assert leader.call("SPUBLISH", channel, "x") == 0
 
 
+@pytest.mark.recent_redis_py
 def test_a_transaction_on_a_slot_publishes_to_its_shard_channel(cluster: SimulatedCluster) -> None:
     leader, other = cluster.nodes[0], cluster.nodes[1]
     key = cluster.key_led_by(leader)
@@ -231,6 +232,7 @@ def test_shard_subscribers_are_unsubscribed_when_the_leader_changes() -> None:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.recent_redis_py
 def test_redis_py_cluster_listens_to_channels_and_shard_channels(
     cluster: SimulatedCluster, protocol: int
 ) -> None:

@@ -107,6 +107,7 @@ def test_counts_are_right_after_a_node_was_lost_and_came_back() -> None:
 # --- clients -----------------------------------------------------------------------------------
 
 
+@pytest.mark.recent_redis_py
 def test_client_ids_are_unique_and_every_node_lists_them(
     server: SimulatedReplicatedCluster,
 ) -> None:

@@ -69,6 +69,7 @@ def test_scan_through_a_cluster_client_returns_every_key_once(client: Client) ->
     assert len(matched) == len(set(matched)) == 1111
 
 
+@pytest.mark.recent_redis_py
 def test_a_transaction_of_one_slot(client: Client) -> None:
     with client.pipeline(transaction=True) as pipe:
         pipe.set("{tag}a", 1).incr("{tag}a").get("{tag}a")
@@ -88,6 +89,7 @@ def test_keys_of_several_slots_are_refused(client: Client) -> None:
         client.mget("a", "b")
 
 
+@pytest.mark.recent_redis_py
 def test_failover_is_not_noticed_by_a_retrying_client(cluster: SimulatedCluster) -> None:
     client: Client = cluster.nodes[0].redis_cluster()
     written = 0

@@ -107,6 +107,7 @@ def test_other_nodes_report_the_keys_of_an_unreachable_node(filled: SimulatedClu
 
 
 @pytest.mark.parametrize("command", [["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]])
+@pytest.mark.recent_redis_py
 def test_a_client_with_a_stale_slot_map_gets_one_error_when_a_master_returns(
     filled: SimulatedCluster, command: list[str]
 ) -> None:
@@ -119,6 +120,7 @@ def test_a_client_with_a_stale_slot_map_gets_one_error_when_a_master_returns(
     client.close()
 
 
+@pytest.mark.recent_redis_py
 def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: SimulatedCluster) -> None:
     with killed(filled, filled.nodes[0]) as others:
         client = others[0].redis_cluster()

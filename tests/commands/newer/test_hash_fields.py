@@ -145,6 +145,7 @@ def test_payloads_keep_deadlines_in_both_directions(
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.recent_redis_py
 def test_methods_of_redis_py(shared_server: ServerProcess, protocol: int) -> None:
     with redis.Redis(port=shared_server.port, protocol=protocol) as client:
         assert client.hsetex("fields", mapping={"a": 1, "b": 2}, ex=5_000) == 1

@@ -154,6 +154,7 @@ def test_older_formats_keep_released_entries_pending(kind, version, handlers, re
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.recent_redis_py
 def test_methods_of_redis_py(protocol: int) -> None:
     with SimulatedCluster() as cluster:
         client = cluster.running()[0].redis_cluster(protocol=protocol)
