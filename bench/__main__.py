@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bench import report
+from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
@@ -57,6 +58,7 @@ SCENARIOS = {
     **DATA_TYPES,
     "small-values": small_values,
     "field-expiry": field_expiry,
+    "retries": retries,
     "cliffs": cliffs,
     "many-keys": many_keys,
     "huge-commands": huge_commands,

@@ -20,6 +20,7 @@ from respkv.http.backend.topology import Topology
 from respkv.http.backend.upstash_scripts import UpstashScripts
 from respkv.http.backend.users import Users
 from respkv.http.credentials import Credentials
+from respkv.http.middleware.idempotency import Idempotency
 from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.prefix import PrefixedLocation
@@ -96,6 +97,7 @@ def create_app(
         app.include_router(dev.router, dependencies=[Depends(require_admin)])
     app.add_middleware(HeadAndPreconditions)  # the innermost
     app.add_middleware(KvFastPath)
+    app.add_middleware(Idempotency)
     app.add_middleware(PrefixedLocation)
     app.add_middleware(AccessGuard, protected=protected)
     app.add_middleware(Limits)

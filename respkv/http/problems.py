@@ -104,15 +104,23 @@ def unknown_outcome() -> Problem:
     return Problem(
         504,
         "The connection to the node was lost after the command was sent. It may or may not have "
-        "been applied: read the key before you retry a write that is not idempotent",
+        "been applied: if the request had an Idempotency-Key, send it again; otherwise read the "
+        "key first",
     )
 
 
 def refused(error: ResponseError) -> Problem:
-    """Map an error reply to a 400, 403, 503 or 504."""
+    """Map an error reply to a 400, 403, 410, 503 or 504."""
     message = str(error)
     if is_denial(error):
         return Problem(403, message)
+    if message.startswith(("ONCEEXPIRED ", "ONCEREPLY ", "ONCEMISMATCH ")):
+        return Problem(
+            410,
+            "The outcome of an earlier attempt is no longer known, so the request was not run "
+            "again. Read the data, and use a new Idempotency-Key for any further write",
+            title="Idempotency-Key expired",
+        )
     if isinstance(error, ScriptError) or not message.startswith(NODE_STATE_CODES):
         return Problem(400, message)
     if message.startswith(_UNAVAILABLE_CODES) or is_transient(error, may_write=True):

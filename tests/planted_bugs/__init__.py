@@ -15,6 +15,7 @@ from tests.planted_bugs import (
     memory,
     reads,
     replica,
+    retries,
     rollback,
     scripts,
     security,
@@ -37,4 +38,5 @@ BUGS = [
     *memory.BUGS,
     *backup.BUGS,
     *settings.BUGS,
+    *retries.BUGS,
 ]

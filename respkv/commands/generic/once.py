@@ -9,7 +9,7 @@ from respkv.commands.table import FAST, INTERNAL, READONLY, WRITE, Argv, command
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import Kept, Result, deserialize, serialize, size_of
-from respkv.wire.reply import EncodedReply, Reply, encode
+from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
 
 REPLY_COMMAND: Final = b"RESPKV.REPLY"
@@ -32,18 +32,23 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     called = lookup(call[0])
     if called is None:
         raise InvariantViolation(f"unknown command in RESPKV.ONCE: {call[0]!r}")
-    if not is_logged and (
-        called.name.startswith(b"EVALSHA") or (called.name == NOTE_COMMAND and len(call) == 2)
-    ):
-        # Nothing runs: EVALSHA is left only if the script is unknown. So the ticket stays unused.
-        return called.handler(keyspace, call)
+    position = keyspace.position
     try:
         reply = called.handler(keyspace, call)
     except CommandError as error:
-        remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(error))), is_logged)
-        raise
-    remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(reply))), is_logged)
+        reply = error.with_traceback(None)
+    if is_logged or keyspace.position != position or not _leaves_ticket_unused(call, reply):
+        remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(reply))), is_logged)
+    if is_error(reply):
+        raise CommandError(reply.text)
     return reply
+
+
+def _leaves_ticket_unused(call: Argv, reply: Reply) -> bool:
+    """Return whether a call without effects counts as refused, so that it may be sent again."""
+    if isinstance(reply, CommandError):
+        return reply.text.startswith((b"NOSCRIPT ", b"OOM "))
+    return reply is None and call[0] == NOTE_COMMAND
 
 
 @command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")

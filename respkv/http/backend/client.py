@@ -5,6 +5,7 @@ command that certainly did not run is retried for `RETRY_SECONDS`.
 """
 
 import asyncio
+import copy
 import time
 from collections.abc import Iterator, Sequence
 from itertools import groupby
@@ -14,7 +15,7 @@ from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
 from respkv.cluster.view import first_slot
-from respkv.commands.table import READONLY, Argv, keys_of, resolve
+from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged, unwrapped
 from respkv.errors import CommandError
 from respkv.http.backend.connection import (
     Address,
@@ -25,6 +26,7 @@ from respkv.http.backend.connection import (
     as_reply,
     checked,
 )
+from respkv.http.backend.tickets import Tickets
 from respkv.http.backend.topology import Topology
 from respkv.http.problems import (
     NODE_STATE_CODES,
@@ -64,6 +66,13 @@ class Nodes:
         self.pool = Pool(login, topology.monitor.tls)
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
         self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
+        self.tickets: Tickets | None = None
+
+    def with_tickets(self, tickets: Tickets) -> "Nodes":
+        """Return a client on the same connections, for one request with an Idempotency-Key."""
+        nodes = copy.copy(self)
+        nodes.tickets, nodes.scripts_denied_until = tickets, 0.0
+        return nodes
 
     async def call(self, *argv: Word, is_own_script: bool = False) -> Any:
         """Run a command on the leader of its keys, and return the reply.
@@ -193,6 +202,24 @@ class Nodes:
         is_own_script: bool = False,
     ) -> list[Any]:
         """Run commands of one partition at most once, and return their replies or errors."""
+        tickets = self.tickets
+        if tickets is None:
+            sent = [*commands, [b"EXEC"]] if is_atomic else commands
+            return await self._deliver(commands, sent, is_atomic, is_own_script)
+        if not tickets.may_send(commands):
+            return [not_sent()] * len(commands)
+        if is_atomic:
+            sent = [*commands, [*tickets.take(commands), b"EXEC"]]
+        else:
+            sent = [tickets.take([argv]) + argv for argv in commands]
+        replies = await self._deliver(commands, sent, is_atomic, is_own_script)
+        tickets.note_replies(commands, replies)
+        return replies
+
+    async def _deliver(
+        self, commands: list[Argv], sent: list[Argv], is_atomic: bool, is_own_script: bool
+    ) -> list[Any]:
+        """Do the work of `_send`. `sent` has the commands with their tickets, and any EXEC."""
         topology = self.topology
         deadline = time.monotonic() + RETRY_SECONDS
         answered: list[Any] = []
@@ -206,7 +233,7 @@ class Nodes:
                     if slot is None and topology.is_cluster:
                         slot = _slot_of(commands)
                     address, is_sent = topology.node_for(slot), True
-                    replies = await self.pool.exchange(address, commands, is_atomic)
+                    replies = await self.pool.exchange(address, sent, is_atomic)
                 except OSError as error:
                     topology.avoid(address)
                     if is_sent and isinstance(error, OutcomeUnknown) and _may_write(commands):
@@ -228,7 +255,7 @@ class Nodes:
                 answered += replies[:done]
                 if done == len(replies):
                     return answered
-                commands, refusal = commands[done:], replies[done]
+                commands, sent, refusal = commands[done:], sent[done:], replies[done]
                 if str(refusal).startswith("MOVED ") and time.monotonic() < deadline:
                     slot = topology.follow(str(refusal), address)
                 else:
@@ -281,9 +308,9 @@ def _words(argv: Sequence[Word]) -> Argv:
 
 def _slot_of(commands: list[Argv]) -> int | None:
     """Return the slot of the first key, if there is one."""
-    for argv in commands:
+    for argv in map(unwrapped, commands):
         try:
-            if keys := keys_of(resolve(argv), argv):
+            if keys := keys_of(resolve_logged(argv), argv):
                 return slot_of(keys[0])
         except CommandError:  # the node will report it
             pass

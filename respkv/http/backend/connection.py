@@ -201,7 +201,7 @@ class Pool:
     async def exchange(
         self, address: Address, commands: Sequence[Sequence[Word]], is_atomic: bool = False
     ) -> list[Any]:
-        """Send commands once, and return their replies; if `is_atomic`, only that of EXEC.
+        """Send commands once, and return their replies; if `is_atomic`, only that of the last, EXEC.
 
         Raises:
             OutcomeUnknown: the commands may have run.
@@ -274,8 +274,8 @@ async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]
         raise ConnectionError(str(error)) from None
     if isinstance(begun, ResponseError):
         return begun
-    await connection.send([*commands, ["EXEC"]])
-    replies = await connection.receive(len(commands) + 1)
+    await connection.send(commands)
+    replies = await connection.receive(len(commands))
     if isinstance(replies[-1], ResponseError):
         return next(reply for reply in replies if isinstance(reply, ResponseError))
     return replies[-1]

@@ -217,7 +217,8 @@ async def _write(nodes: Nodes, key: bytes, conditions: Conditions, *command: Wor
 
 async def _run_script(nodes: Nodes, *arguments: Word) -> Any:
     try:
-        return await nodes.call("EVALSHA", _WRITE_SHA, 1, *arguments, is_own_script=True)
+        if nodes.tickets is None:  # with tickets, the commands must not depend on the script cache
+            return await nodes.call("EVALSHA", _WRITE_SHA, 1, *arguments, is_own_script=True)
     except ResponseError as error:
         if not str(error).startswith("NOSCRIPT"):
             raise

@@ -229,7 +229,8 @@ async def add_key(request: Request) -> Response:
     """Store a value under a random UUID, and return that key."""
     ttl_ms = _ttl_ms(request)
     data = await _value(request)
-    key = str(uuid.uuid4()).encode()
+    tickets = nodes_of(request).tickets
+    key = str(uuid.UUID(bytes=tickets.nonce, version=4) if tickets else uuid.uuid4()).encode()
     if not await store.create(nodes_of(request), key, data, ttl_ms):
         raise Problem(409, "The generated key already exists. Send the request again")
     return _stored(key, data, True)

@@ -1,7 +1,7 @@
 """A simulated client's connection: RESP bytes go through the product's connection and router."""
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import hiredis
@@ -88,13 +88,13 @@ class SimulatedConnection:
         """Send ECHO, which the connection answers itself, in order with other replies."""
         self._send(DELIVERED, [b"ECHO", token])
 
-    def transaction(self, db: int, commands: list[list[bytes]]) -> None:
-        """Send MULTI, the commands and EXEC; the client receives one reply."""
+    def transaction(self, db: int, commands: list[list[bytes]], once: Sequence[bytes] = ()) -> None:
+        """Send MULTI, the commands and EXEC, behind the words `once`; the client receives one reply."""
         self._select(db)
         self._send(DROPPED, [b"MULTI"])
         for argv in commands:
             self._send(DROPPED, argv)
-        self._send(EXEC, [b"EXEC"])
+        self._send(EXEC, [*once, b"EXEC"])
 
     def _select(self, db: int) -> None:
         if db != self._db:

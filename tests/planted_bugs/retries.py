@@ -1,0 +1,27 @@
+"""Bugs in the records of RESPKV.ONCE."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+_RETRIES = "tests.simulation.retries"
+
+BUGS = [
+    PlantedBug(
+        "a snapshot forgets stored replies",
+        "keyspace/positions/requests.py",
+        [("fields += [step, result.checksum, result.reply]", "pass")],
+        simulation=_RETRIES,
+    ),
+    PlantedBug(
+        "a repeat runs again after a move",
+        "replica/replica.py",
+        [
+            (
+                "self.awaits_record = True",
+                "self.awaits_record = True\n"
+                "        if not self.applied_index:\n"
+                "            keyspace.requests = self.keyspace.requests",
+            )
+        ],
+        simulation=_RETRIES,
+    ),
+]

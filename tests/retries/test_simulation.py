@@ -1,0 +1,8 @@
+"""A seed of repeating clients; `python -m tests.simulation.retries` runs more."""
+
+from tests.simulation.few_seeds import run_until_exercised
+from tests.simulation.retries import RetryingCluster
+
+
+def test_repeats_count_once_under_faults() -> None:
+    run_until_exercised(RetryingCluster, 30, lambda counts: counts["unknown"] > 0, times=1)
