@@ -7,11 +7,13 @@ references to compiled ones corrupt memory (mypyc 2.4).
 EACH_COMMAND = {  # compiled with optimization
     "": ("clock",),
     "commands/": ("lists", "strings"),
+    "commands/generic/": ("once",),
     "keyspace/": (
         *("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
         *("counters", "word_array"),
     ),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
+    "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("listpack", "lzf", "stream_entries", "stream_transcoder"),  # loops over bytes
     "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
@@ -28,7 +30,7 @@ OTHERS = {
     "acl/": ("prepared",),
     "commands/": ("arguments", "key_specs", "routing", "sets", "table"),
     "commands/common/": ("blocking", "scores"),
-    "commands/generic/": ("expire", "keys", "once"),
+    "commands/generic/": ("expire", "keys"),
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
@@ -41,7 +43,6 @@ OTHERS = {
     "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
     "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
-    "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("primitives",),
     "keyspace/types/": (
         *("encoding_limits", "field_deadlines", "hash", "list", "list_block", "set"),

@@ -17,8 +17,9 @@ from respkv.keyspace.strings.packed import pack_items, unpack_items
 KEPT_MS: Final = 3_600_000  # after the client's last command
 BYTES_MAX: Final = 32 << 20  # of all records
 RECORD_BYTES_MAX: Final = 8 << 20
-RECORD_BYTES: Final = 500  # estimated overhead of a record, and of a reply
+RECORD_BYTES: Final = 500  # estimated overhead of a record, of a reply, and of a reply's part
 REPLY_BYTES: Final = 160
+ITEM_BYTES: Final = 40
 DIGITS_MAX: Final = 18
 
 BAD_TICKET: Final = b"ERR the sequence must be a number of at most 18 digits, or NUMBER.STEP"
@@ -185,13 +186,13 @@ class Requests:
 
 def size_of(reply: Kept) -> int:
     """Estimate the memory of a kept reply."""
+    if reply is None or isinstance(reply, int):
+        return REPLY_BYTES
     if isinstance(reply, bytes):
         return REPLY_BYTES + len(reply)
     if isinstance(reply, str):
         return REPLY_BYTES + len(reply)
-    if isinstance(reply, (list, tuple)):
-        return REPLY_BYTES + sum([size_of(each) - REPLY_BYTES * 3 // 4 for each in reply])
-    return REPLY_BYTES
+    return REPLY_BYTES + sum([size_of(each) - REPLY_BYTES + ITEM_BYTES for each in reply])
 
 
 def serialize(reply: Kept) -> bytes:

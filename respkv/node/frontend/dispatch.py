@@ -72,6 +72,7 @@ class Dispatcher(Session):
         self.multi = Multi(node)
         self._prepared: PreparedPermissions | None = None  # those of `permissions`
         self._blocked_timer: Timer | None = None
+        self._once_id = self._once_record = b""  # the last call of `once.record_name`
         self._is_deferred = False  # the current command will be dispatched again
         # Takes effect once all commands that were allowed under the older ACL are answered.
         self._next_principal = self.principal
@@ -179,7 +180,9 @@ class Dispatcher(Session):
             or not self._passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
         ):
             return False
-        record = once.record_name(self, client_id)
+        if client_id != self._once_id:
+            self._once_id, self._once_record = client_id, once.record_name(self, client_id)
+        record = self._once_record
         if not record:
             return False
         if record != client_id:
@@ -466,6 +469,7 @@ class Dispatcher(Session):
         """Run later commands as this user, with its permissions."""
         self.user_name = name = principal.name
         self._next_principal = principal
+        self._once_id = self._once_record = b""
         if name != self.principal.name or principal.version < self.principal.version:
             self.principal = principal
         may_do_all = user.is_unrestricted
