@@ -15,9 +15,10 @@ from respkv.http.routes.common import nodes_of, options_of, problems
 
 SEPARATOR: Final = b":"
 SCAN_COUNT: Final = 2000  # small enough that other clients hardly wait
-# A request stops scanning when it reaches either limit.
-ROWS_ENOUGH: Final = 1000
-SCAN_SECONDS: Final = 0.2
+# A request stops scanning when it reaches a limit. The first page is small, so that it shows at once.
+FIRST_ROWS_ENOUGH: Final = 1000
+ROWS_ENOUGH: Final = 20_000
+SCAN_SECONDS: Final = 0.3
 DETAILS_MAX: Final = 200  # keys per request
 _GLOB_CHARACTER: Final = re.compile(rb"[\\*?\[\]]")
 
@@ -63,6 +64,7 @@ async def browse(
     groups: dict[bytes, list[bytes]] = {}
     keys: list[bytes] = []
     examined, skipped = 0, []
+    enough = ROWS_ENOUGH if position or partition else FIRST_ROWS_ENOUGH
     deadline = time.monotonic() + SCAN_SECONDS
     while partition < partitions:
         if partition in leaderless:
@@ -80,7 +82,7 @@ async def browse(
                 keys.append(key)
         if not position:
             partition += 1
-        if len(groups) + len(keys) >= ROWS_ENOUGH or time.monotonic() >= deadline:
+        if len(groups) + len(keys) >= enough or time.monotonic() >= deadline:
             break
     return Listing(
         groups=[

@@ -2,7 +2,8 @@
 
     python -m tests.http.dashboard.tour [--replicated] [--screenshots FOLDER]
 
-The cluster has a password, and its keys, values, names and slow log contain HTML.
+The cluster has a password, and its keys, values, names and slow log contain HTML. Through nginx,
+the browser logs in as a read-only ACL user.
 """
 
 import argparse
@@ -30,6 +31,7 @@ from tests.http.dashboard.browser import (
 from tests.http.nginx import Nginx
 
 PASSWORD = "secret"
+VIEWER_RULES = "~* +@read +info +slowlog|get +client|list"  # as in the manual
 LOOKS = {"light": ("light", 1280), "dark": ("dark", 1280), "phone": ("light", 390)}
 HEADLINES = {  # each state has one node fewer than the one before
     "healthy": "Healthy",
@@ -113,6 +115,7 @@ def main() -> None:
         client.config_set("slowlog-log-slower-than", 0)
         add_sample_data(client)
         client.config_set("slowlog-log-slower-than", 10_000)
+        client.execute_command("ACL SETUSER", "viewer", "on", f">{PASSWORD}", *VIEWER_RULES.split())
         client.config_set("requirepass", PASSWORD)
         http = enter(HttpServer(cluster.port, "--password", PASSWORD))
         proxy = enter(Nginx(Path(enter(tempfile.TemporaryDirectory())), http.port))
@@ -122,7 +125,7 @@ def main() -> None:
         for route, page in pages.items():
             expect(page).to_have_title("Log in · respkv")
             _check_looks(page, f"{route}-login", options.screenshots)
-            log_in(page, PASSWORD)
+            log_in(page, PASSWORD, "viewer" if route == "nginx" else "")
             expect(page).to_have_title("Overview · respkv")
         for killed, state in enumerate(HEADLINES):
             if killed:

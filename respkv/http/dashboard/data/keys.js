@@ -14,6 +14,7 @@ const ROWS_MAX = 5000; // further names are counted, but not kept
 const KEYS_ENOUGH = 20000; // a scan pauses after finding this many keys, or ROWS_ENOUGH rows
 const ROWS_ENOUGH = 1000;
 const NAMES_BYTES_MAX = 60000; // per request for details; the server limits the body
+const REDRAW_MS = 1000; // during a scan: drawing a page takes longer than fetching it
 const DEBOUNCE_MS = 200;
 const natural = new Intl.Collator("en", { numeric: true }).compare;
 
@@ -43,6 +44,7 @@ export function reloadKeys() {
     cursor: "0",
     groups: new Map(), // by prefix
     keys: new Set(),
+    sorted: null, // the result of `sortRows`, while it is current
     details: new Map(), // by key; null while they are being fetched
     found: 0,
     examined: 0,
@@ -67,6 +69,7 @@ const rowCount = (own) => own.groups.size + own.keys.size;
 async function run(shouldPause) {
   const own = Object.assign(scan, { shouldPause, isRunning: true });
   showKeys();
+  let drawn = 0;
   while (own.isRunning) {
     try {
       addPage(own, await request(`browse?${own.query}&cursor=${own.cursor}`));
@@ -75,11 +78,14 @@ async function run(shouldPause) {
     }
     if (own !== scan || !results.isConnected) return;
     own.isRunning = Boolean(own.cursor) && !own.error && !own.shouldPause(own);
+    if (own.isRunning && Date.now() - drawn < REDRAW_MS) continue;
+    drawn = Date.now();
     showKeys();
   }
 }
 
 function addPage(own, page) {
+  if (page.groups.length || own.keys.size < ROWS_MAX) own.sorted = null;
   for (const group of page.groups) {
     const name = asText(group.prefix);
     own.found += group.count;
@@ -122,11 +128,18 @@ async function fetchDetails(own, keys) {
 const isPartial = () => Boolean(scan.cursor || scan.skipped);
 const relative = (name) => visible((!filter && name.slice(prefix.length)) || name) || "(empty name)";
 
+/** Return the groups and keys in order. A group with one key is listed as that key. */
+function sortRows() {
+  const all = [...scan.groups.values()];
+  return {
+    groups: all.filter((group) => group.count > 1).sort((a, b) => natural(a.name, b.name)),
+    keys: [...scan.keys, ...all.filter((group) => group.count === 1).map((group) => group.example)].sort(natural),
+  };
+}
+
 /** Redraw the list, which also counts down the TTLs and marks the selected key. */
 export function showKeys() {
-  const all = [...scan.groups.values()];
-  const groups = all.filter((group) => group.count > 1).sort((a, b) => natural(a.name, b.name));
-  const keys = [...scan.keys, ...all.filter((group) => group.count === 1).map((group) => group.example)].sort(natural);
+  const { groups, keys } = (scan.sorted ??= sortRows());
   const shownKeys = keys.slice(0, Math.max(0, scan.limit - groups.length));
   const rows = [...groups.slice(0, scan.limit).map(groupRow), ...shownKeys.map(keyRow)];
   const showMore = () => {
