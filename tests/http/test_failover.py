@@ -6,6 +6,7 @@ import time
 import httpx
 import pytest
 
+from tests.harness.dev_cluster import DevCluster
 from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -137,3 +138,11 @@ def get_page(http: httpx.Client, options: dict[str, str]) -> httpx.Response:
         if page.status_code == 200:
             return page
         assert (page.status_code, time.monotonic() < deadline) == (503, True), page.text
+
+
+def test_replicated_mode_is_served_by_another_node_while_the_own_one_is_down() -> None:
+    with DevCluster("--ephemeral", "--replicated") as cluster, HttpServer(cluster.port) as http:
+        http.wait_healthy()
+        cluster.control("kill", "1")
+        wait_until(lambda: http.ask("/command", "POST", ["SET", "key", "1"])[0] == 200)
+        wait_until(lambda: http.ask("/browse")[1].get("keys") == ["key"])

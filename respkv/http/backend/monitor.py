@@ -29,6 +29,7 @@ class Monitor:
         self.host = host
         self.port = port
         self.tls = tls  # None: plain TCP
+        self.reachable: list[Address] = []  # the members that answered the collector's last poll
         self._credentials = credentials
         self._without_login = Pool(None, tls)
         self._own = Pool(None, tls)

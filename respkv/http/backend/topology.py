@@ -52,9 +52,9 @@ class Topology:
         return int(slot)
 
     def avoid(self, address: Address) -> None:
-        """Route a failed node's requests to another node, which will redirect them."""
+        """Route a failed node's requests to another node, which serves or redirects them."""
         self.reload_due = 0.0
-        known = [*dict.fromkeys([self.own_node, *self._leaders])]
+        known = [*dict.fromkeys([self.own_node, *(self._leaders or self.monitor.reachable)])]
         other = known[known.index(address) - 1] if address in known else known[0]
         if self.default_node == address:
             self.default_node = other
@@ -74,6 +74,8 @@ class Topology:
             with contextlib.suppress(OSError, ResponseError):
                 async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
                     await self._avoid_unreachable(pool)
+        elif self.own_node in self.monitor.reachable:  # replicated mode: return after a failure
+            self.default_node = self.own_node
 
     async def load_leaders(self, pool: Pool) -> list[Address]:
         """Reload the map, and return the nodes that lead a slot; raises as `Monitor.ask` does."""

@@ -204,6 +204,7 @@ class Collector:
         answers: dict[str, NodeInfo] = {
             node["id"]: info for node in members if (info := infos[_address(node)]) is not None
         }
+        self._nodes.reachable = [_address(node) for node in members if node["id"] in answers]
         self._is_denied &= not answers
         return self._build_overview(members, answers, asked)
 
