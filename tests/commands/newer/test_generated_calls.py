@@ -29,6 +29,10 @@ def is_comparable(argv: Argv) -> bool:
         return max(map(len, argv)) < 17
     if (b"BLOCK", b"9223372036854775807") in pairwise(argv):  # Redis 7.0 accepts this timeout
         return False
+    if name == b"XIDMPRECORD":  # Redis soon forgets entries this old, so conflicts depend on timing
+        return b"2-0" not in argv
+    if name == b"XREADGROUP" and b"CLAIM" in argv and b">" in argv:
+        return False  # the reply has idle times, which test_stream_sequences.py masks
     if name.endswith(b"SCAN"):
         return argv[2:3] == [b"0"]
     if name == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:
