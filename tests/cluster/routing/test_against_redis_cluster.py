@@ -211,7 +211,8 @@ def test_no_subcommand_of_redis_is_missing(both: Both) -> None:
         set(re.findall(rb"cluster\|[a-z-]+", server.call(split("COMMAND INFO cluster"))))
         for server in both
     ]
-    assert listed[0] == listed[1] == {f"cluster|{name}".encode() for name in NAMES}
+    assert listed[0] == {f"cluster|{name}".encode() for name in NAMES}
+    assert listed[1] == listed[0] | {b"cluster|myshardid", b"cluster|slot-stats"}
 
 
 @pytest.mark.parametrize("resp", [2, 3])
