@@ -23,10 +23,10 @@ from respkv.http.credentials import Credentials
 from respkv.http.middleware.idempotency import Idempotency
 from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
-from respkv.http.middleware.prefix import PrefixedLocation
 from respkv.http.middleware.security import AccessGuard
 from respkv.http.middleware.semantics import HeadAndPreconditions, has_route
 from respkv.http.overview.collector import Collector
+from respkv.http.prefix import PrefixedLocation
 from respkv.http.problems import Problem, refused, response_to
 from respkv.http.routes import (
     browse,

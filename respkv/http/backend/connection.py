@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple, cast
 import hiredis
 from redis.exceptions import ResponseError
 
+from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.problems import Unauthorized
 
 Address = tuple[str, int]
@@ -20,7 +21,6 @@ Word = bytes | str | int
 
 _pack: Final[Any] = hiredis.pack_command  # its type stub allows only one word
 
-CLIENT_NAME: Final = "respkv-http"  # a node closes connections of this name if their login ends
 CONNECTIONS_MAX: Final = 128  # per login and node
 CONNECT_SECONDS: Final = 2.0
 REPLY_TIMEOUT_SECONDS: Final = 10.0
@@ -50,7 +50,7 @@ class Connection(asyncio.Protocol):
         self._transport: asyncio.Transport
         self._reader = hiredis.Reader(replyError=cast(Any, str))
         self._replies: list[Any] = []
-        self._waiter: asyncio.Future[None] | None = None
+        self._arrival: asyncio.Future[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the transport."""
@@ -64,7 +64,7 @@ class Connection(asyncio.Protocol):
                 self._replies.append(as_reply(reply))
         except hiredis.ProtocolError:
             self.close()
-        if self._waiter is None:
+        if self._arrival is None:
             self._transport.pause_reading()
         self._wake()
 
@@ -73,8 +73,8 @@ class Connection(asyncio.Protocol):
         self._wake()
 
     def _wake(self) -> None:
-        if self._waiter is not None and not self._waiter.done():
-            self._waiter.set_result(None)
+        if self._arrival is not None and not self._arrival.done():
+            self._arrival.set_result(None)
 
     @property
     def is_open(self) -> bool:
@@ -106,13 +106,13 @@ class Connection(asyncio.Protocol):
         while len(self._replies) < count:
             if not self.is_open:
                 raise OutcomeUnknown("the connection to the node was lost")
-            self._waiter = loop.create_future()
+            self._arrival = loop.create_future()
             self._transport.resume_reading()
             timer = loop.call_later(REPLY_TIMEOUT_SECONDS, self.close)
             try:
-                await self._waiter
+                await self._arrival
             finally:
-                self._waiter = None
+                self._arrival = None
                 timer.cancel()
         replies, self._replies = self._replies, []
         return replies
@@ -189,7 +189,7 @@ class Pool:
         login = self.login
         auth = () if login is None or login == ANONYMOUS else ("AUTH", *login)
         try:  # HELLO needs no permission, unlike CLIENT SETNAME
-            reply = await connection.call("HELLO", 2, *auth, "SETNAME", CLIENT_NAME)
+            reply = await connection.call("HELLO", 2, *auth, "SETNAME", HTTP_CLIENT_NAME)
         except OutcomeUnknown as error:
             raise ConnectionError(str(error)) from None
         if isinstance(reply, ResponseError):

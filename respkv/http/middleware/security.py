@@ -8,7 +8,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from respkv.http.middleware.authentication import authenticate, query_token
+from respkv.http.authentication import authenticate, query_token
 from respkv.http.problems import Problem, refuse
 
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))

@@ -8,7 +8,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.staticfiles import StaticFiles
 
 from respkv.http.middleware.idempotency import describe_header
-from respkv.http.middleware.prefix import prefix_of
+from respkv.http.prefix import prefix_of
 from respkv.http.problems import Problem
 
 router: Final = APIRouter(include_in_schema=False)

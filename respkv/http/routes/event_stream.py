@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from respkv.http.middleware.authentication import authenticate
+from respkv.http.authentication import authenticate
 from respkv.http.problems import Problem
 
 RECHECK_SECONDS: Final = 1.0  # for which a stream may outlast its login

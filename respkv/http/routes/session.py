@@ -6,10 +6,10 @@ from fastapi import APIRouter
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
+from respkv.http.authentication import session_cookie, session_login
 from respkv.http.backend.connection import DEFAULT_USER, Login
 from respkv.http.codec.bodies import login_of_body
 from respkv.http.codec.offload import offload
-from respkv.http.middleware.authentication import session_cookie, session_login
 from respkv.http.routes.common import (
     PlainRoute,
     body,

@@ -14,13 +14,13 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from respkv.commands.table import Argv
+from respkv.http.authentication import query_token
 from respkv.http.backend.commands import check_supported, run, run_all
 from respkv.http.backend.subscription import Subscription
 from respkv.http.backend.upstash_scripts import UpstashScripts, original_reply
 from respkv.http.codec.bodies import upstash_command_of_body, upstash_commands_of_body
 from respkv.http.codec.offload import offload
 from respkv.http.codec.values import upstash_answer
-from respkv.http.middleware.authentication import query_token
 from respkv.http.problems import BEARER_CHALLENGE, Problem, refused
 from respkv.http.routes.common import (
     JSON,
