@@ -292,6 +292,15 @@ class BusyKey(CommandError):
     default_text = b"BUSYKEY Target key name already exists."
 
 
+class ReservedForFeed(CommandError):
+    """A write names the change feed."""
+
+    default_text = (
+        b"ERR this name is reserved for the change feed, which is read-only: read it with XREAD or "
+        b"XREADGROUP, or write to another key"
+    )
+
+
 class Unblocked(CommandError):
     """A blocked call was forcibly unblocked without being served."""
 

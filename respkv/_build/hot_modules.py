@@ -40,7 +40,7 @@ OTHERS = {
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("progress", "raft", "read_rounds", "ready"),
     ),
-    "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
+    "keyspace/": ("blocked", "feed", "packing", "slots", "snapshot_format"),
     "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
     "keyspace/rdb/": ("primitives",),

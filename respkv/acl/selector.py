@@ -214,7 +214,8 @@ class Selector:
                 self.all_keys and self.allows_all_commands()
             ):
                 return Denial(COMMAND, 0, command.display_name.encode())
-            name = b"CLUSTER|MEET" if command.flags & ADMIN else b"CLUSTER|NODES"
+            reading = b"XREAD" if name.startswith(b"RESPKV.FEED") else b"CLUSTER|NODES"
+            name = b"CLUSTER|MEET" if command.flags & ADMIN else reading
         if name not in self.commands and not command.flags & NO_AUTH:
             first = self.first_arguments.get(name, ())
             if len(argv) < 2 or argv[1].lower() not in first:

@@ -24,6 +24,7 @@ import respkv.commands.lists
 import respkv.commands.sets
 import respkv.commands.streams.append
 import respkv.commands.streams.entries
+import respkv.commands.streams.feed
 import respkv.commands.streams.groups
 import respkv.commands.streams.idempotency
 import respkv.commands.streams.idle_claims

@@ -62,6 +62,7 @@ def populate(keyspace: Keyspace, argv: Argv) -> str:
         if not keyspace.contains(key):
             value = b"value:%d" % number
             keyspace.set(key, value[:size].ljust(size, b"\0") if size else value)
+            keyspace.record_change(b"set", key)
     return OK
 
 

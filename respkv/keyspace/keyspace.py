@@ -23,6 +23,7 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import Deadlines, window_end_ms
+from respkv.keyspace.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
@@ -124,6 +125,8 @@ class Keyspace:
         self.settings: Settings = Settings()
         self.imports: Imports = Imports()
         self.requests: Requests = Requests()
+        self.feed: Feed = Feed()
+        self.has_feed: bool = False  # whether it is on
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
@@ -300,8 +303,10 @@ class Keyspace:
     def notify(self, kind: int, event: bytes, key: bytes, db: int = -1) -> None:
         """Queue a keyspace notification, to be published once the change is committed.
 
-        `db` is the key's database, if it is not the selected one.
+        `db` is the key's database, if it is not the selected one. The change feed gets the event too.
         """
+        if self.has_feed and not kind & (NEW | KEY_MISS):
+            self.record_change(event, key, db)
         if self.events & kind and self.changed is not None:
             number = self.db_index if db < 0 else db
             self.changed.append(partial(self.on_event, number, event, key))
@@ -612,6 +617,8 @@ class Keyspace:
         if self.changed is not None:
             self.changed.append(None)
         if removed:
+            if self.has_feed:
+                self._append_event(db, FLUSHED, b"")
             self._count_keys_of(db)
             self.databases[db] = Database()
             self._lazy_free.add_database(database)
@@ -637,6 +644,9 @@ class Keyspace:
         databases = self.databases
         if self.changed is not None:
             self.changed.append(None)
+        if self.has_feed:
+            self._append_event(first_db, SWAPPED, b"")
+            self._append_event(second_db, SWAPPED, b"")
         self._count_keys_of(first_db, second_db)
         databases[first_db], databases[second_db] = databases[second_db], databases[first_db]
         if self._blocked_keys:
@@ -678,6 +688,8 @@ class Keyspace:
     def used_bytes(self) -> int:
         """Return the estimated memory of the data; see `types/memory_estimate.py`."""
         total = KEYSPACE_BYTES + self.libraries.bytes
+        if self.has_feed:
+            total += self.feed.stream.memory_bytes()
         for database in self.databases:
             if database.uncounted:
                 database.count_changed()
@@ -739,6 +751,30 @@ class Keyspace:
         self.select(selected_db)
         return len(unchanged)
 
+    # --- the change feed ---------------------------------------------------------------------
+
+    def is_feed(self, key: bytes) -> bool:
+        """Return whether `key` names the change feed, in any database."""
+        return self.has_feed and key == self.feed.name
+
+    def record_change(self, event: bytes, key: bytes, db: int = -1) -> None:
+        """Add an event to the change feed; handlers call this where Redis has no notification."""
+        if self.has_feed and self.feed.covers(key):
+            self._append_event(self.db_index if db < 0 else db, event, key)
+
+    def _append_event(self, db: int, event: bytes, key: bytes) -> None:
+        self.feed.append(self.to_unix_ms(self.now_ms), db, event, key)
+        if self.changed is not None:  # a client may have cached a read of the feed
+            self.changed.append(self.feed.name)
+        if self._blocked_keys:
+            self.wake_readers(self.feed.name)
+
+    def _load_feed(self, chunk: bytes) -> None:
+        self.feed.load(chunk)
+        self.has_feed = self.feed.keep > 0
+        for call in self.blocked.by_id.values():  # their chunk comes first
+            self.feed.note_blocked(call.db, call.keys)
+
     # --- blocking commands -------------------------------------------------------------------
 
     def block(self, keys: list[bytes], argv: list[bytes], bound: bool = False) -> bool:
@@ -751,7 +787,14 @@ class Keyspace:
             return False
         call = BlockedCall(self.index, self.position, self.db_index, keys, argv, bound)
         self.blocked.add(self._term, call)
+        if self.has_feed:
+            self.feed.note_blocked(self.db_index, keys)
         return True
+
+    def wake_readers(self, key: bytes) -> None:
+        """Check the calls that are blocked on a stream once the current command ends."""
+        for db in self.feed.awaited_in if self.is_feed(key) else [self.db_index]:
+            self.blocked.mark_ready(db, key)
 
     # --- modification counters ---------------------------------------------------------------
 
@@ -840,6 +883,8 @@ class Keyspace:
         if self.imports.is_used():
             yield self.imports.dump()
         yield from self.requests.dump()
+        if self.feed.name:
+            yield from snapshot_format.in_parts(self.feed.dump(), snapshot_format.PART_BYTES)
         for state in (self.libraries, self.users, self.settings):
             if state.version:
                 yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
@@ -872,6 +917,8 @@ class Keyspace:
                     keyspace.imports.load(joined)
                 elif joined[:1] == b"R":
                     keyspace.requests.load(joined)
+                elif joined[:1] == b"E":
+                    keyspace._load_feed(joined)
                 elif joined[:1] == b"O":
                     keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
                 elif joined[:1] == b"F":

@@ -2,11 +2,12 @@
 
 A node checks permissions when a command arrives. They are checked again at apply time only if the
 ACL has changed in between. In a payload, RESPKV.AUTHOR applies to all following commands, like
-SELECT.
+SELECT. Access to the change feed is checked only at apply time, when it is known to be on.
 """
 
 from typing import Final
 
+from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged, unwrapped
 from respkv.errors import CommandError
@@ -40,7 +41,14 @@ class Principal:
         return self._encoded
 
     def refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
-        """Return the error if the current ACL no longer permits a command, otherwise None."""
+        """Return the error if the current ACL or the change feed forbids a command, else None."""
+        if keyspace.has_feed and keyspace.feed.name in argv:
+            call = unwrapped(argv)
+            try:
+                reader = permissions_in(keyspace, self.name)
+                check_feed_access(keyspace.feed, reader, resolve_logged(call), call)
+            except CommandError as error:
+                return error.with_traceback(None)
         if self.version >= keyspace.users.version:
             return None
         argv = unwrapped(argv)
@@ -70,7 +78,8 @@ class Principal:
             refusal = self.refusal(keyspace, argv)
             if refusal is not None:
                 raise refusal
-            if resolve_logged(unwrapped(argv)).flags & SCRIPT:
+            is_outdated = self.version < keyspace.users.version
+            if is_outdated and resolve_logged(unwrapped(argv)).flags & SCRIPT:
                 return AsUser(self.name, handler)(keyspace, argv)
             return handler(keyspace, argv)
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
+from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
@@ -125,6 +126,8 @@ class Caller:
         """
         if self._on_call is not None:
             self._on_call(self._keyspace.db_index, argv)
+        if self._keyspace.has_feed and self._keyspace.feed.name in argv:
+            check_feed_access(self._keyspace.feed, self._permissions, find(argv), argv)
         command = _plain.get(argv[0])
         if command is None or command.flags & self._checked:
             return self._call_checked(argv)

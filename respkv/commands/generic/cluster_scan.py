@@ -106,11 +106,11 @@ def _with_cursor(cursor: bytes, page: Steps[Reply]) -> Steps[Reply]:
 
 
 def _cursor(slot: int, position: int = 0) -> bytes:
-    return b"0-{%b}-%d" % (_tag_of(slot), position)
+    return b"0-{%b}-%d" % (tag_of(slot), position)
 
 
 @cache
-def _tag_of(slot: int) -> bytes:
+def tag_of(slot: int) -> bytes:
     """Return a hash tag of a slot. CRC16 is linear, so the tag's halves are found separately."""
     heads = {slot_of(bytes([letter, 0, 0])): bytes([letter]) for letter in _TAG_LETTERS}
     tails = map(bytes, product(_TAG_LETTERS, repeat=2))

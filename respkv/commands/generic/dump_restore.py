@@ -41,7 +41,8 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     now_ms = keyspace.to_unix_ms(keyspace.now_ms)
     deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
     if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # already expired, or overflows in Redis
-        keyspace.delete(key)
+        if keyspace.delete(key):
+            keyspace.record_change(b"del", key)
         return OK
     keyspace.store(
         keyspace.db_index, key, value, keyspace.to_log_ms(deadline_ms) if ttl_ms else None

@@ -24,9 +24,10 @@ from respkv.commands.table import (
     HandlerT,
     command,
     container,
+    keys_of,
     resolve,
 )
-from respkv.errors import BadSyntax, CommandError, InvalidDatabase, quoted
+from respkv.errors import BadSyntax, CommandError, InvalidDatabase, ReservedForFeed, quoted
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED
 from respkv.keyspace.slots import SLOTS, slot_of
@@ -117,8 +118,8 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     keyspace.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
     cursor, keys = keyspace.scan_copied(cursor, CLEARED_KEYS)
     for key in keys:
-        if slots[slot_of(key)]:
-            keyspace.delete(key)
+        if slots[slot_of(key)] and keyspace.delete(key):
+            keyspace.record_change(b"del", key)
     keyspace.select(selected_db)
     return cursor
 
@@ -174,6 +175,8 @@ def _apply_run(keyspace: Keyspace, run: Run, now_ms: int) -> None:
                     raise CommandError(b"ERR it cannot be imported")
                 # At time 0, no deadline has passed. Stream commands set none, and record the time.
                 keyspace.now_ms = keyspace.leader_ms = now_ms if found.group == "stream" else 0
+            if keyspace.has_feed and keyspace.feed.name in keys_of(found, argv):
+                raise ReservedForFeed
             found.handler(keyspace, argv)
     except CommandError as error:
         shown = b" ".join([quoted(word[:64]) for word in argv[:2]])

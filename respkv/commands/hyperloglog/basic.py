@@ -83,6 +83,7 @@ def pfcount(keyspace: Keyspace, argv: Argv) -> int:
     hll = value if isinstance(value, bytearray) else bytearray(value)
     hll[8:16] = count.to_bytes(8, "little")
     keyspace.set(key, hll, keeps_deadline=True)
+    keyspace.record_change(b"pfcount", key)
     return wrapped_int64(count)
 
 
@@ -179,6 +180,7 @@ def pfdebug(keyspace: Keyspace, argv: Argv) -> Reply:
     converted = hll[4] != DENSE
     if converted:
         keyspace.set(key, to_dense(hll, registers), keeps_deadline=True)
+        keyspace.record_change(b"pfdebug", key)
     return list(registers) if subcommand == b"GETREG" else int(converted)
 
 

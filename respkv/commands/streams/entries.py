@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.streams.feed import check_no_gap
 from respkv.commands.streams.ids import (
     existing_stream,
     format_id,
@@ -33,6 +34,8 @@ def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = parse_start(argv[2]), parse_end(argv[3])
     count = _parse_count(argv)
     stream = lookup_stream(keyspace, argv[1])
+    if keyspace.feed.name and start:
+        check_no_gap(keyspace, argv[1], stream, start - 1)
     if stream is None:
         return []
     if count == 0:

@@ -3,6 +3,7 @@
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
+from respkv.commands.streams.feed import group_start
 from respkv.commands.streams.ids import lookup_stream, parse_any_id, parse_id
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command, container
 from respkv.errors import BadSubcommand, CommandError, NoSuchGroupOfKey
@@ -34,7 +35,7 @@ def xgroup_create(keyspace: Keyspace, argv: Argv) -> str:
         keyspace.set(key, stream)
     elif name in stream.groups:
         raise CommandError(b"BUSYGROUP Consumer Group name already exists")
-    stream.groups[name] = Group(name, last_id, entries_read)
+    stream.groups[name] = Group(name, group_start(keyspace, stream, last_id), entries_read)
     keyspace.notify(STREAM, b"xgroup-create", key)
     return OK
 
@@ -48,7 +49,7 @@ def xgroup_setid(keyspace: Keyspace, argv: Argv) -> str:
     if len(argv) > 7:
         raise BadSubcommand(b"XGROUP", argv[1])
     last_id = stream.last_id if argv[4] == b"$" else parse_any_id(argv[4])
-    group.last_id = last_id
+    group.last_id = group_start(keyspace, stream, last_id)
     group.entries_read = entries_read
     keyspace.notify(STREAM, b"xgroup-setid", argv[2])
     return OK
@@ -64,7 +65,7 @@ def xgroup_destroy(keyspace: Keyspace, argv: Argv) -> int:
     if argv[3] not in stream.groups:
         return 0
     keyspace.drop(stream.pop_group(argv[3]))
-    keyspace.blocked.mark_ready(keyspace.db_index, argv[2])
+    keyspace.wake_readers(argv[2])
     keyspace.notify(STREAM, b"xgroup-destroy", argv[2])
     return 1
 
@@ -95,7 +96,10 @@ def xack(keyspace: Keyspace, argv: Argv) -> int:
     group = None if stream is None else stream.groups.get(argv[2])
     if group is None:
         return 0
-    return sum([group.acknowledge(entry_id) for entry_id in [parse_id(raw) for raw in argv[3:]]])
+    count = sum([group.acknowledge(entry_id) for entry_id in [parse_id(raw) for raw in argv[3:]]])
+    if count:
+        keyspace.record_change(b"xack", argv[1])
+    return count
 
 
 declare_help("XGROUP", group="stream")

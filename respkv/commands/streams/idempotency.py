@@ -35,6 +35,7 @@ def xcfgset(keyspace: Keyspace, argv: Argv) -> str:
         dropped = Stream()
         stream.producers, dropped.producers = new, old
         keyspace.drop(dropped)
+    keyspace.record_change(b"xcfgset", argv[1])
     return OK
 
 
@@ -52,6 +53,7 @@ def xidmprecord(keyspace: Keyspace, argv: Argv) -> str:
     known = _producers_of(stream).find(producer, message, keyspace.now_ms)
     if known is None:
         record_message(keyspace, stream, Record(producer, message, entry_id, keyspace.now_ms))
+        keyspace.record_change(b"xidmprecord", argv[1])
     elif known.entry_id != entry_id:
         raise CommandError(b"ERR IID already exists for this producer with a different stream ID")
     return OK

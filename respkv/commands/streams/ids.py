@@ -66,11 +66,13 @@ def format_id(entry_id: int) -> bytes:
 
 
 def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
-    """Return the stream at `key`, or None if the key does not exist.
+    """Return the stream at `key`, which may be the change feed, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
     """
+    if keyspace.is_feed(key):
+        return keyspace.feed.stream
     value = keyspace.lookup(key)
     if value is None or isinstance(value, Stream):
         return value

@@ -31,7 +31,8 @@ def xnack(keyspace: Keyspace, argv: Argv) -> int:
         delivery.count = options.new_count(delivery.count)
         released += 1
     if released:
-        keyspace.blocked.mark_ready(keyspace.db_index, argv[1])
+        keyspace.wake_readers(argv[1])
+        keyspace.record_change(b"xnack", argv[1])
     return released
 
 

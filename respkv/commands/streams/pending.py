@@ -4,6 +4,7 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
+from respkv.commands.streams.feed import check_pending_kept
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, lookup_stream, parse_end, parse_id, parse_start
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
@@ -66,6 +67,9 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = stream_and_group(keyspace, argv)
     options = ClaimOptions(argv, keyspace.to_unix_ms(keyspace.now_ms))
     time_ms = keyspace.to_log_ms(options.time_ms)
+    if keyspace.has_feed and options.ids:
+        check_pending_kept(keyspace, stream, group.pending, min(options.ids))
+    before = group.last_id, len(group.deliveries)
     group.last_id = max(group.last_id, options.last_id)
     claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
     claimed: list[Reply] = []
@@ -87,6 +91,8 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         elif not options.just_id:
             delivery.count_one()
         claimed.append(format_id(entry_id) if options.just_id else [format_id(entry_id), items])
+    if claimed or before != (group.last_id, len(group.deliveries)):
+        keyspace.record_change(b"xclaim", argv[1])
     return claimed
 
 
@@ -98,15 +104,22 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     start = parse_start(argv[5])
     count, just_id = _autoclaim_options(argv)
     stream, group = stream_and_group(keyspace, argv)
+    check_pending_kept(keyspace, stream, group.pending, start)
     claimant = Claimant(keyspace, argv, group, min_idle_ms)
     claimed: list[Reply] = []
     deleted: list[bytes] = []
     attempts = count * ATTEMPTS_PER_CLAIM
+
+    def finish(cursor: int) -> Reply:
+        if claimed or deleted:
+            keyspace.record_change(b"xclaim", argv[1])
+        return [format_id(cursor), claimed, deleted]
+
     while True:
         ids = group.pending.not_below(start, BATCH_IDS)
         for entry_id in ids:
             if attempts == 0 or len(claimed) + len(deleted) == count:
-                return [format_id(entry_id), claimed, deleted]
+                return finish(entry_id)
             attempts -= 1
             items = stream.entry(entry_id)
             if items is None:
@@ -120,7 +133,7 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
                 delivery.count_one()
             claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
         if not ids:
-            return [b"0-0", claimed, deleted]
+            return finish(0)
         start = ids[-1] + 1
 
 

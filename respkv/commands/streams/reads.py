@@ -7,6 +7,7 @@ from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms,
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.streams.entries import ALL, format_entries
+from respkv.commands.streams.feed import check_no_gap, check_pending_kept
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, lookup_stream, parse_id
 from respkv.commands.streams.incremental import (
@@ -148,6 +149,8 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
             )
         else:
             after.append(parse_id(raw_id))
+            if keyspace.feed.name:
+                check_no_gap(keyspace, key, stream, after[-1])
     new = [
         (key, stream, last)
         for key, stream, last in zip(options.keys, streams, after, strict=True)
@@ -210,6 +213,8 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         streams.append(stream)
         groups.append(group)
         after.append(NEW if raw_id == b">" else parse_id(raw_id))
+        if keyspace.has_feed:
+            _check_group_has_no_gap(keyspace, key, stream, options, after[-1])
     found: list[tuple[bytes, Reply]] = []
     for number, key in enumerate(options.keys):
         stream, group = streams[number], groups[number]
@@ -217,6 +222,8 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
             consumer = consumer_of(keyspace, key, group, options.consumer)
             history = _history(keyspace, stream, group, consumer, after[number], options.count)
             found.append((key, history))
+            if history:
+                keyspace.record_change(b"xreadgroup", key)
         elif options.min_idle_ms >= 0:
             consumer_of(keyspace, key, group, options.consumer)
             if entries := _claim_and_read(keyspace, key, stream, group, options):
@@ -241,6 +248,8 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     last = _before_last(stream) if raw_id == b"+" else parse_id(raw_id)
     if stream is None or (stream.last_entry_id() if raw_id == b"+" else stream.last_id) <= last:
         return NOT_SERVED
+    if keyspace.has_feed:
+        check_no_gap(keyspace, key, stream, last)
     return PairMap([(key, format_entries(stream.range(last + 1, MAX_ID, options.count)))])
 
 
@@ -255,6 +264,8 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         raise CommandError(
             b"NOGROUP the consumer group this client was blocked on no longer exists"
         )
+    if keyspace.has_feed:
+        _check_group_has_no_gap(keyspace, key, stream, options, NEW)
     if options.min_idle_ms >= 0:
         claimed = _claim_and_read(keyspace, key, stream, group, options)
         return PairMap([(key, claimed)]) if claimed else NOT_SERVED
@@ -262,6 +273,18 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     if (stream.last_entry_id() if has_newer_groups(keyspace) else stream.last_id) <= group.last_id:
         return NOT_SERVED
     return PairMap([(key, _read_new(keyspace, key, stream, group, options))])
+
+
+def _check_group_has_no_gap(
+    keyspace: Keyspace, key: bytes, stream: Stream, options: ReadOptions, after: int
+) -> None:
+    group = stream.groups[options.group]
+    if after == NEW:
+        check_no_gap(keyspace, key, stream, group.last_id)
+        if options.min_idle_ms >= 0:
+            check_pending_kept(keyspace, stream, group.pending)
+    elif consumer := group.consumers.get(options.consumer):
+        check_pending_kept(keyspace, stream, consumer.pending, after + 1)
 
 
 def _claim_and_read(
@@ -273,6 +296,7 @@ def _claim_and_read(
     if idle := stream.idle_entries(group, now_ms - options.min_idle_ms, count):
         consumer = consumer_of(keyspace, key, group, options.consumer)
         consumer.active_ms = now_ms
+        keyspace.record_change(b"xclaim", key)
         for entry_id in idle:
             delivery = group.deliveries[hashed_id(entry_id)]
             idle_ms = min(now_ms - delivery.time_ms, INT64_MAX)
@@ -301,6 +325,7 @@ def _read_new(
     if not options.noack:
         group.deliver(entry_ids, consumer, keyspace.now_ms)
         consumer.active_ms = keyspace.now_ms
+    keyspace.record_change(b"xreadgroup", key)
     return format_entries(entries)
 
 

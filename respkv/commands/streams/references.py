@@ -136,6 +136,7 @@ def _delete(
     """Delete entries; with a `group`, only its pending ones, which are acknowledged first."""
     ids = [parse_id(raw) for raw in options.ids]
     policy, length = Policy(stream, options.policy), len(stream)
+    references = stream.references() if keyspace.has_feed else 0
     results: list[int] = []
     for entry_id in ids:
         if group is not None and not group.acknowledge(entry_id):
@@ -147,4 +148,6 @@ def _delete(
     if len(stream) < length:
         keyspace.modified(key)
         keyspace.notify(STREAM, b"xdel", key)
+    elif keyspace.has_feed and stream.references() < references:
+        keyspace.record_change(b"xack", key)
     return results

@@ -264,8 +264,8 @@ class Transaction:
 
 
 def checked(handler: Handler, principal: Principal, keyspace: Keyspace) -> Handler:
-    """Return the handler, wrapped to recheck permissions if the ACL has changed since admission."""
-    if principal.version >= keyspace.users.version:
+    """Return the handler, wrapped in `Principal.refusal` if the ACL has changed or the feed is on."""
+    if principal.version >= keyspace.users.version and not keyspace.has_feed:
         return handler
     if isinstance(handler, Transaction):
         handler.principal = principal

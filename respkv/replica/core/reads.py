@@ -82,12 +82,13 @@ class ReadPath(ReplicaBase):
             keyspace.select(client.db)
         replies: list[Reply] = []
         is_complete = True
+        run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
         ends = keyspace.command_stats.ends_of(handler, argvs)
         began = keyspace.command_stats.clock()
         try:
             for argv in argvs:
                 try:
-                    replies.append(handler(keyspace, argv))
+                    replies.append(run(keyspace, argv))
                 except CommandError as error:
                     replies.append(error.with_traceback(None))
                     keyspace.command_stats.fail(handler, argv)
@@ -255,8 +256,9 @@ class ReadPath(ReplicaBase):
         keyspace.leader_ms = self.log_clock.now_ms()
         keyspace.select(client.db)
         began = keyspace.command_stats.clock()
+        run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
         try:
-            replies = [execute(handler, keyspace, argv) for argv in argvs]
+            replies = [execute(run, keyspace, argv) for argv in argvs]
         except (LogTimeBehind, ScriptTooSlow):
             return False
         if not self._use_lease():

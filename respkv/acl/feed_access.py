@@ -1,0 +1,47 @@
+"""Which calls may name the change feed while it is on.
+
+Events are not filtered by user: a consumer group would then acknowledge events that nobody saw.
+Instead, a reader must be allowed to read every key that the feed covers.
+"""
+
+import re
+from typing import Final
+
+from respkv.acl.selector import READ
+from respkv.acl.used_keys import used_keys
+from respkv.acl.user import User
+from respkv.commands.common.glob import matcher
+from respkv.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command
+from respkv.errors import CommandError, ReservedForFeed
+from respkv.keyspace.feed import Feed
+
+DENIED: Final = (
+    b"NOPERM the change feed has names of keys that this user may not read. It needs %R~*, or "
+    b"%R~PREFIX* for each prefix of the feed"
+)
+_GROUP_WRITES: Final = frozenset(b"XREADGROUP XGROUP XACK XNACK XCLAIM XAUTOCLAIM".split())
+# A pattern whose last star is neither escaped nor in a character class. If it matches a prefix, it
+# matches every key with that prefix.
+_OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
+
+
+def check_feed_access(feed: Feed, user: User | None, command: Command, argv: Argv) -> None:
+    """Raise CommandError if a call would change the events, or show a name that the user may not see."""
+    if command.flags & (SCRIPT | ADMIN):  # a script's calls are checked one by one
+        return
+    if not any([argv[at] == feed.name for at, _ in used_keys(command, argv)]):
+        return
+    if command.flags & WRITE and command.name.partition(b"|")[0] not in _GROUP_WRITES:
+        raise ReservedForFeed
+    if user is not None and not all([_reads(user, each) for each in feed.prefixes or [b""]]):
+        raise CommandError(DENIED)
+
+
+def _reads(user: User, prefix: bytes) -> bool:
+    """Return whether the user certainly may read all keys that start with `prefix`."""
+    selectors = (user.root, *user.selectors)
+    return any(selector.reads_all_keys() for selector in selectors) or any(
+        allowed & READ and _OPEN_ENDED.fullmatch(pattern) and matcher(pattern)(prefix)
+        for selector in selectors
+        for pattern, allowed in selector.keys.items()
+    )

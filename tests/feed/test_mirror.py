@@ -1,0 +1,79 @@
+"""A copy that learns of changes only from the feed equals the keyspace after every command."""
+
+from contextlib import suppress
+
+from respkv.commands.table import resolve_logged
+from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb.containers import neutral_of
+from respkv.keyspace.rdb.values import payload_of
+from respkv.keyspace.types.stream import Stream
+from respkv.replica.apply.unblock import serve_ready
+from tests.feed.calls import WRITES, Calls
+
+
+def stored(keyspace):
+    """Return every value and deadline. That a consumer was seen, without a delivery, is no change."""
+    found = {}
+    for db, database in enumerate(keyspace.databases):
+        for key, original in database.values.items():
+            value = original.copy() if isinstance(original, Stream) else original
+            for group in value.groups.values() if isinstance(value, Stream) else ():
+                for consumer in group.consumers.values():
+                    consumer.seen_ms = 0
+            found[db, key] = payload_of(neutral_of(value)), database.deadlines.get(key)
+    return found
+
+
+class MirroredKeyspace:
+    def __init__(self):
+        self.keyspace = Keyspace(2)
+        self.events = set()
+        self._mirror = {}
+        self._start = b"-"
+        self.apply([b"RESPKV.FEED", b"ON", b"__feed__", b"100"])
+
+    def apply(self, argv, elapsed_ms=1):
+        keyspace = self.keyspace
+        keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms + elapsed_ms)
+        keyspace.applying = True
+        with suppress(CommandError):
+            resolve_logged(argv).handler(keyspace, argv)
+        serve_ready(keyspace)
+
+    def check(self, cause):
+        """Update the mirror from the new events, and compare it; return whether there were any."""
+        source, read = stored(self.keyspace), [b"XRANGE", b"__feed__", self._start, b"+"]
+        entries = resolve_logged(read).handler(self.keyspace, read)
+        for entry_id, (_, db, _, event, _, key) in entries:
+            self._start = b"(" + entry_id
+            self.events.add(event)
+            places = [(int(db), key)]
+            if event in (b"flushdb", b"swapdb"):
+                places = [place for place in {*source, *self._mirror} if place[0] == int(db)]
+            for place in places:
+                self._mirror.pop(place, None)
+                if place in source:
+                    self._mirror[place] = source[place]
+        assert self._mirror == source, cause
+        return bool(entries)
+
+
+def test_every_command_reports_its_changes():
+    calls, effective, events = Calls(1), set(), set()
+    for _ in range(150):
+        data = MirroredKeyspace()
+        for argv in calls.setup:
+            data.apply(argv)
+        data.check("setup")
+        for _ in range(40):
+            data.apply(argv := calls.take())
+            if data.check(argv):
+                effective |= {argv[0], b"|".join(argv[:2])}
+        evict = b"RESPKV.EVICT 0 m %d" % data.keyspace.counter(0, b"m")
+        for line in (evict, b"RESPKV.SWEEP 9", b"RESPKV.POPULATE 2 p 0"):
+            data.apply(line.split(), elapsed_ms=2_000)
+            data.check(line)
+        events |= data.events
+    assert WRITES.keys() - effective == set()
+    assert events >= {b"expired", b"hexpired", b"evicted", b"flushdb", b"swapdb"}
