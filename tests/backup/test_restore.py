@@ -44,6 +44,19 @@ def test_data_functions_and_users_pass_through_all_modes(
         assert other.state() == expected
 
 
+def test_a_restored_request_does_not_run_again(cluster, url, tmp_path):
+    requests = [("RESPKV.ONCE", f"c{at}", at, "INCR", "n") for at in ("1", str(1000 * now_ms()))]
+    with ServerProcess(tmp_path / "source") as server:
+        source = Deployment(server)
+        assert [source.call(*request) for request in requests] == [1, 2]
+        create(url, source)
+    assert len(logged_writes(url, "--command", "INCR")) == 2
+    restore_into(cluster, url)
+    with cluster.connect(cluster.router()("n")) as client:
+        assert all("ONCEEXPIRED" in str(reply) for reply in client.pipeline(*requests))
+        assert client.call("RESPKV.ONCE", "new", "1", "INCR", "n") == 3
+
+
 def test_create_under_writes_stores_one_moment_with_all_earlier_writes(cluster, target, url):
     stop, acknowledged = threading.Event(), []
 

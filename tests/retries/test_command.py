@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from respkv.clock import SeededRng
+from tests.commands.generated_calls import CallGenerator
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
 SCRIPT = "return{redis.call('INCR',KEYS[1]),math.random(1e9)}"
@@ -151,3 +153,14 @@ def test_maxmemory_pause_and_tracking_apply(trio: SimulatedReplicatedCluster) ->
     trio.advance(0.5)
     assert send(node, "GET n") == b"2"
     assert send(node, "ONCE INCR n", "c 2") == 2
+
+
+def test_replicas_store_the_same_reply_to_every_command(trio: SimulatedReplicatedCluster) -> None:
+    """The nodes' encodings differ, so a reply that depends on them would change the digests."""
+    calls = CallGenerator(SeededRng(1), newer=True)
+    node, other = trio.followers()
+    for kind in ("hash", "zset"):
+        assert send(node, f"RESPKV.CONFIG LOCAL {kind}-max-listpack-entries 0") == b"OK"
+    node.pipeline(*calls.setup())
+    wrapped = [[b"RESPKV.ONCE", b"c", b"1.%d" % at, *calls.generate_any()] for at in range(600)]
+    assert repr(node.pipeline(*wrapped)) == repr(other.pipeline(*wrapped))

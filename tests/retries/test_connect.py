@@ -17,6 +17,7 @@ from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, WRITE
 from respkv.testing import Simulation, simulate
 from tests.harness.ports import listening_port
+from tests.manual.pages import examples
 from tests.processes.leader_kills.__main__ import prove
 from tests.retries.lossy_proxy import LossyProxy
 
@@ -138,5 +139,11 @@ def test_counting_under_simulated_faults(is_replicated: bool) -> None:
     simulate(count, seeds=[1], seconds=5, one_server=is_replicated)
 
 
+@pytest.mark.system
 def test_counting_through_a_leader_kill(tmp_path: Path) -> None:
     assert "200 INCRs counted 200 with" in prove(tmp_path, ["counters"], 1)[0]
+
+
+@pytest.mark.system
+def test_the_example_in_the_manual() -> None:
+    exec(examples("retries.md"), {})
