@@ -16,6 +16,7 @@ from bench.large import SCALE
 from bench.report import COMPILED, Figure, Goal, both_builds
 from bench.scenarios import KEYS
 from bench.tools.common import ONE, THREE, deployment, run_tool
+from respkv.migration.live.cutover import CAUGHT_UP_SECONDS
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import peer_server
 from tests.harness.wait import wait_until
@@ -122,6 +123,8 @@ def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) ->
                 written = float(reader.call(b"GET", b"written") or began)
                 lag = max(lag, time.monotonic() - written)
                 time.sleep(0.02)
+            if lag > CAUGHT_UP_SECONDS:  # the cut-over might wait forever
+                stopped.set()
             result = run_tool(build, "import", "--finish", "--port", str(target)).result
         finally:
             stopped.set()

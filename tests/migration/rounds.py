@@ -7,6 +7,7 @@ sides must then be equal. The data goes back by `respkv export`, and must be equ
 """
 
 import argparse
+import subprocess
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
@@ -81,6 +82,14 @@ class Round:
         succeed("export", back.directory / "dump.rdb", "--for", dialect, "--port", self.target.port)
         with back:
             assert_equal(self.source, back.data, self.kind)
+        if isinstance(self.nodes, LocalReplicated) and self.kind != VALKEY:
+            path, port = back.directory / "dump.rdb", str(self.nodes.followers()[0].port)
+            path.unlink()
+            subprocess.run(
+                ["redis-cli", "-p", port, "--rdb", path], check=True, capture_output=True
+            )
+            with back:
+                assert_equal(self.source, back.data, self.kind)
         resumed = len(self.tool.events("resumed"))
         return f"{result['compared_keys']} keys are equal; {snapshots} snapshots, {resumed} resumed"
 

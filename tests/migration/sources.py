@@ -73,3 +73,20 @@ def source_cluster(kind: str, directory: Path, *options: str):
 def wait_for_cluster(masters: list[Source]) -> None:
     """Wait until all masters serve."""
     wait_until(lambda: all(b"state:ok" in each.data.call("CLUSTER", "INFO") for each in masters))
+
+
+def fail_over(master: Source, replica: Source, others: list[Source]) -> None:
+    """Make a new node the replica of a master, kill that master, and promote the replica."""
+    for node in (master, *others):
+        replica.data.call("CLUSTER", "MEET", "127.0.0.1", str(node.port))
+    command = b"CLUSTER REPLICATE " + master.data.call("CLUSTER", "MYID")
+    wait_until(lambda: replica.ask(command) == b"+OK\r\n")
+    wait_until(lambda: replica.data.info("master_link_status") == "up")
+    master.kill()
+    replica.data.call("CLUSTER", "FAILOVER", "TAKEOVER")
+
+    def knows_the_new_master(node: Source) -> bool:
+        return replica.port in [each[2][1] for each in node.data.call("CLUSTER", "SLOTS")]
+
+    wait_until(lambda: all(map(knows_the_new_master, others)))
+    wait_for_cluster([replica, *others])

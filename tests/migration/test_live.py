@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from respkv.backup.times import now_ms
+from respkv.keyspace.positions.imports import Imports
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, run, succeed, wait_past
 from tests.harness.certificates import Authority
@@ -14,7 +15,7 @@ from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 from tests.migration.data import FAR_MS, LIBRARY, content, fill
 from tests.migration.rounds import STANDALONE, Round
-from tests.migration.sources import REDIS_6, REDIS_7, REDIS_8, VALKEY, source_cluster
+from tests.migration.sources import REDIS_6, REDIS_7, REDIS_8, VALKEY, fail_over, source_cluster
 from tests.migration.tools import LiveImport, assert_equal
 from tests.migration.workload import write_some
 
@@ -24,7 +25,7 @@ def test_both_sides_are_equal_after_each_process_was_killed(redis_programs, tmp_
         Round(tmp_path, resources, REDIS_8, False, STANDALONE).run(1, ("source", "tool", "leader"))
 
 
-def test_a_cluster_is_followed_master_by_master(redis_programs, cluster, tmp_path):
+def test_a_cluster_is_followed_master_by_master(start, cluster, tmp_path):
     with source_cluster(VALKEY, tmp_path) as masters:
         source = Deployment(*masters)
         fill(source, VALKEY)
@@ -33,6 +34,10 @@ def test_a_cluster_is_followed_master_by_master(redis_programs, cluster, tmp_pat
             masters[1].data.call("FLUSHALL")  # its partitions hold other masters' keys too
             for seed in range(4):
                 write_some(source, VALKEY, Random(seed), has_databases=False)
+            replica = start(VALKEY, "--cluster-enabled", "yes")
+            fail_over(masters[2], replica, masters[:2])
+            source = Deployment(*masters[:2], replica)
+            tool.wait_current(source)
             succeed("import", "--finish", "--port", cluster.port)
             assert tool.status() == 0
         assert_equal(source, cluster, VALKEY)
@@ -52,6 +57,22 @@ def test_commands_over_several_slots_are_split_or_named(source, cluster, tmp_pat
     assert succeed("import", "--abort", "--port", cluster.port)["aborted"] == source.url
     assert cluster.run("GET a") == [b"1"]
     assert "no live import" in fail("import", "--finish", "--port", cluster.port)
+
+
+def test_partitions_that_are_ahead_skip_what_they_have(source, cluster, tmp_path):
+    def position():
+        imports = Imports()
+        imports.load(*cluster.run("RESPKV.IMPORT STATE b", key_at=2))
+        return imports.positions.popitem()
+
+    with LiveImport(tmp_path, source.url, cluster) as tool:
+        tool.wait_current(source.data)
+        _, earlier = position()
+        assert source.data.run("INCR a", "WAIT 1 0") == [1, 1]
+    # As if the tool had been killed after its batch for the partition of a, before that of b
+    cluster.run(("RESPKV.IMPORT", "SEEK", "b", *position(), earlier), key_at=2)
+    assert "continuing" in run("import", "--finish", "--port", cluster.port).out
+    assert cluster.run("GET a") == [b"1"]
 
 
 def test_the_cut_over_continues_a_stopped_import_and_corrects_old_ttls(start, target, tmp_path):

@@ -83,6 +83,15 @@ class RdbFile:
         """Yield the keys that respkv has a type for."""
         if self._size > DIAGNOSED_BYTES_MAX:
             self._verify_whole_file()
+        try:
+            yield from self._records(progressed)
+        except MemoryError:
+            raise BadFile(
+                f"a value of {self._name}, at or after offset {self._window_at:,}, does not fit into "
+                "this process's memory. If its length is not corrupt, allow the process more"
+            ) from None
+
+    def _records(self, progressed: Progress) -> Iterator[KeyRecord]:
         reader = Reader(self._read(0, WINDOW_BYTES))
         reader.at = HEADER_BYTES
         while not self.end:
