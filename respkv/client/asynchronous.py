@@ -9,7 +9,7 @@ import redis.asyncio
 import redis.asyncio.cluster
 from redis.asyncio.connection import parse_url
 
-from respkv.client.connections import Rotation, async_connection_class
+from respkv.client.connections import Address, Rotation, async_connection_class
 from respkv.client.queued import Queued, complete, is_part_of_request
 from respkv.client.request import RETRY_SECONDS, Name, Request, Retries, with_own_names
 from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
@@ -27,15 +27,13 @@ async def connect_async(
     if not cluster:
         return _plain(url, retries, settings)
     url, addresses = split_url(url)
-    nodes = [redis.asyncio.cluster.ClusterNode(*address) for address in addresses]
-    client: Any = RedisCluster.from_url(url, startup_nodes=nodes, **settings)
-    client.retries = retries
+    client: Any = RedisCluster.from_url(url, **settings)
+    client.retries, client.addresses = retries, addresses
     # The constructor takes no connection class.
     manager = client.nodes_manager
     kind = async_connection_class(manager.connection_kwargs["connection_class"], Rotation([]))
     manager.connection_kwargs["connection_class"] = kind
-    for node in manager.startup_nodes.values():
-        node.connection_class = kind
+    manager.startup_nodes.clear()
     return await _run(Request(retries), client.initialize)
 
 
@@ -120,6 +118,15 @@ class RedisCluster(redis.asyncio.cluster.RedisCluster):
     """The client for cluster mode."""
 
     retries: Retries
+    addresses: list[Address]
+
+    async def initialize(self, *args: Any, **options: Any) -> Any:
+        """Load the slot map. The URL's nodes are always asked: redis-py forgets those that fail."""
+        manager = self.nodes_manager
+        for host, port in self.addresses:
+            node = redis.asyncio.cluster.ClusterNode(host, port, **manager.connection_kwargs)
+            manager.startup_nodes.setdefault(node.name, node)
+        return await super().initialize(*args, **options)
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Run a command."""

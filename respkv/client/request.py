@@ -191,8 +191,8 @@ class Request:
 
 def is_transient(error: object) -> bool:
     """Return whether an error may pass with a failover or a restart."""
-    if type(error) is exceptions.RedisClusterException and "slots are not covered" in str(error):
-        return True
     if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:
         return is_transient(error.__cause__)
+    if type(error) is exceptions.RedisClusterException:
+        return "slots are not covered" in str(error) or "cannot be connected" in str(error)
     return isinstance(error, _TRANSIENT) and not isinstance(error, _PERMANENT)

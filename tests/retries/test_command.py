@@ -38,7 +38,7 @@ def _plain(reply: Any) -> Any:
 
 
 @pytest.fixture
-def trio() -> Iterator[SimulatedReplicatedCluster]:
+def cluster() -> Iterator[SimulatedReplicatedCluster]:
     with SimulatedReplicatedCluster() as cluster:
         yield cluster
         send(cluster.leader(), "DEL last")
@@ -52,17 +52,17 @@ def send_all(node: SimulatedNode) -> list[Any]:
 
 @pytest.mark.parametrize("at_leader", [True, False])
 def test_a_repeat_gets_the_first_reply_at_any_node_and_after_restarts(
-    trio: SimulatedReplicatedCluster, at_leader: bool
+    cluster: SimulatedReplicatedCluster, at_leader: bool
 ) -> None:
-    first = send_all(trio.leader() if at_leader else trio.followers()[0])
+    first = send_all(cluster.leader() if at_leader else cluster.followers()[0])
     assert first[4] == [5, "WRONGTYPE", b"1.5", b"PONG"]
-    assert [send_all(node) for node in trio.nodes] == [first] * 3
-    for node in trio.nodes:
+    assert [send_all(node) for node in cluster.nodes] == [first] * 3
+    for node in cluster.nodes:
         node.kill()
-    trio.start(*trio.nodes)
-    assert send_all(trio.leader()) == first
-    assert send(trio.leader(), f"SCRIPT FLUSH; ONCE EVALSHA {SHA} 1 n", "c2 1") == first[2]
-    assert int(send(trio.leader(), "GET n")) == len(REQUESTS)
+    cluster.start(*cluster.nodes)
+    assert send_all(cluster.leader()) == first
+    assert send(cluster.leader(), f"SCRIPT FLUSH; ONCE EVALSHA {SHA} 1 n", "c2 1") == first[2]
+    assert int(send(cluster.leader(), "GET n")) == len(REQUESTS)
 
 
 def test_cluster_mode_routes_by_the_wrapped_keys() -> None:
@@ -79,8 +79,8 @@ def test_cluster_mode_routes_by_the_wrapped_keys() -> None:
         assert int(send(cluster.leader_of(b"n"), "GET n")) == len(REQUESTS)
 
 
-def test_sequences_steps_and_refusals(trio: SimulatedReplicatedCluster) -> None:
-    node = trio.followers()[0]
+def test_sequences_steps_and_refusals(cluster: SimulatedReplicatedCluster) -> None:
+    node = cluster.followers()[0]
     tickets = ["5.2", "5.1", "5.2", "9", "5.1", "x", "10.", "10.x", "-1", "1" * 19]
     replies = [send(node, "ONCE INCR n", f"c {ticket}") for ticket in tickets]
     assert replies == [1, 2, 1, 3, "ONCESTALE", *["ERR"] * 5]
@@ -98,7 +98,7 @@ def test_sequences_steps_and_refusals(trio: SimulatedReplicatedCluster) -> None:
     assert {send(node, f"ONCE {call}", "c 10") for call in refused} == {"ERR"}
     assert send(node, "MULTI; ONCE INCR n; EXEC", "c 10") == "EXECABORT"
     assert send(node, f"ONCE EVALSHA {SHA} 1 n", "c 10") == "NOSCRIPT"
-    send(trio.leader(), f"EVAL {SCRIPT} 1 other")
+    send(cluster.leader(), f"EVAL {SCRIPT} 1 other")
     assert send(node, f"ONCE EVALSHA {SHA} 1 n", "c 10")[0] == 4
     assert send(node, "ONCE GET n; FLUSHALL; ONCE GET n", "c 11") == b"4"
     assert send(node, "ONCE ZINCRBY z 1.5 m; HELLO 3; ONCE ZINCRBY z 1.5 m", "c 12") == 1.5
@@ -108,9 +108,9 @@ def test_sequences_steps_and_refusals(trio: SimulatedReplicatedCluster) -> None:
 
 @pytest.mark.parametrize("read", ["", "GET m;"])
 def test_discard_settles_a_transaction_whose_watches_are_lost(
-    trio: SimulatedReplicatedCluster, read: str
+    cluster: SimulatedReplicatedCluster, read: str
 ) -> None:
-    node, queued = trio.followers()[0], f"MULTI; INCR n; PUBLISH news m; {read}"
+    node, queued = cluster.followers()[0], f"MULTI; INCR n; PUBLISH news m; {read}"
     with node.raw_client() as subscriber:
         subscriber.call("SUBSCRIBE", "news")
         assert send(node, f"WATCH n; {queued} ONCE EXEC")[:2] == [1, 1]
@@ -121,44 +121,46 @@ def test_discard_settles_a_transaction_whose_watches_are_lost(
 
 
 def test_users_need_the_wrapped_permission_and_share_no_records(
-    trio: SimulatedReplicatedCluster,
+    cluster: SimulatedReplicatedCluster,
 ) -> None:
-    node = trio.followers()[0]
+    node = cluster.followers()[0]
     send(node, "ACL SETUSER ann on >p ~n +incr +eval")
     assert send(node, "ONCE INCR n") == 1
     assert send(node, "AUTH ann p; ONCE INCR n; ONCE INCR n") == 2
     assert "client id" in str(node.call("RESPKV.ONCE", "ann c", "1", "INCR", "n"))
     for call in ("INCR m", "DECR n"):
         assert send(node, f"AUTH ann p; ONCE {call}", "c 2") == "NOPERM"
-    for number, each in enumerate(trio.nodes):
+    for number, each in enumerate(cluster.nodes):
         send(each, "AUTH ann p; ONCE EVAL redis.call('INCR','m') 0", f"d {number}")
     assert send(node, "GET m") is None
     assert send(node, "ACL SETUSER ann -incr; AUTH ann p; ONCE INCR n") == "NOPERM"
 
 
-def test_maxmemory_pause_and_tracking_apply(trio: SimulatedReplicatedCluster) -> None:
-    node = trio.leader()
+def test_maxmemory_pause_and_tracking_apply(cluster: SimulatedReplicatedCluster) -> None:
+    node = cluster.leader()
     with node.raw_client(3) as cache:
         cache.pipeline("CLIENT TRACKING on", "RESPKV.ONCE cache 1 GET n")
         assert send(node, "ONCE INCR n") == 1
         assert list(cache.replies(1)[0]) == [b"invalidate", [b"n"]]
     send(node, "CONFIG SET maxmemory 1")
-    trio.advance(0.5)
+    cluster.advance(0.5)
     assert [send(node, "ONCE INCR n", ticket) for ticket in ("c 1", "c 2")] == [1, "OOM"]
     send(node, "CONFIG SET maxmemory 0; CLIENT PAUSE 60000 WRITE")
-    trio.spawn(lambda: send(node, "ONCE INCR n", "c 2"))
-    trio.advance(0.5)
+    cluster.spawn(lambda: send(node, "ONCE INCR n", "c 2"))
+    cluster.advance(0.5)
     assert send(node, "GET n") == b"1"
     send(node, "CLIENT UNPAUSE")
-    trio.advance(0.5)
+    cluster.advance(0.5)
     assert send(node, "GET n") == b"2"
     assert send(node, "ONCE INCR n", "c 2") == 2
 
 
-def test_replicas_store_the_same_reply_to_every_command(trio: SimulatedReplicatedCluster) -> None:
+def test_replicas_store_the_same_reply_to_every_command(
+    cluster: SimulatedReplicatedCluster,
+) -> None:
     """The nodes' encodings differ, so a reply that depends on them would change the digests."""
     calls = CallGenerator(SeededRng(1), newer=True)
-    node, other = trio.followers()
+    node, other = cluster.followers()
     for kind in ("hash", "zset"):
         assert send(node, f"RESPKV.CONFIG LOCAL {kind}-max-listpack-entries 0") == b"OK"
     node.pipeline(*calls.setup())

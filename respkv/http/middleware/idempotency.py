@@ -21,6 +21,10 @@ RESPONSE_BYTES_MAX: Final = 64 << 10  # a larger one is computed again from the 
 NONCE_BYTES: Final = 16
 _REQUEST, _RESPONSE = 0, 1  # the steps of a key's notes
 _COMPARED_HEADERS: Final = ("content-type", "if-match", "if-none-match", "upstash-encoding")
+_RESPONSES: Final = {
+    "410": {"description": "The outcome for this Idempotency-Key is no longer known"},
+    "422": {"description": "The Idempotency-Key was used for another request"},
+}
 _PARAMETER: Final = {
     "name": "Idempotency-Key",
     "in": "header",
@@ -86,20 +90,14 @@ class Idempotency:
         return response
 
 
-def describe_header(document: dict[str, Any]) -> None:
+def with_header(document: dict[str, Any]) -> dict[str, Any]:
     """Add the header and its errors to the writing operations of an OpenAPI document."""
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
-            if _may_write(method.upper(), path) and _PARAMETER not in operation.get(
-                "parameters", ()
-            ):
+            if _may_write(method.upper(), path):
                 operation["parameters"] = [*operation.get("parameters", ()), _PARAMETER]
-                for status, cause in (
-                    ("410", "has expired"),
-                    ("422", "belongs to another request"),
-                ):
-                    response = {"description": f"The Idempotency-Key {cause}"}
-                    operation["responses"].setdefault(status, response)
+                operation["responses"] |= _RESPONSES
+    return document
 
 
 def _may_write(method: str, path: str) -> bool:

@@ -7,7 +7,6 @@ from fastapi.openapi.docs import get_redoc_html, get_swagger_ui_html
 from starlette.responses import JSONResponse, Response
 from starlette.staticfiles import StaticFiles
 
-from respkv.http.middleware.idempotency import describe_header
 from respkv.http.prefix import prefix_of
 from respkv.http.problems import Problem
 
@@ -23,9 +22,7 @@ _static_files: Final = StaticFiles(packages=[("fastapi_offline", "static")])
 async def document(request: Request) -> Response:
     """Serve the document. Browsers resolve a relative server URL, but many other tools do not."""
     base = prefix_of(request.scope) or ("." if "relative" in request.query_params else "")
-    described = request.app.openapi()
-    describe_header(described)
-    return JSONResponse(described | ({"servers": [{"url": base}]} if base else {}))
+    return JSONResponse(request.app.openapi() | ({"servers": [{"url": base}]} if base else {}))
 
 
 @router.get("/docs")

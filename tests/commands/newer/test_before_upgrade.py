@@ -69,6 +69,13 @@ def test_commands_and_options_wait_for_the_upgrade(
     assert node.call("GET", "k") == b"new"
 
 
+def test_once_waits_for_the_upgrade(cluster: SimulatedCluster, node: SimulatedNode) -> None:
+    requests = ["RESPKV.ONCE c 1 INCR k", "MULTI", "INCR k", "RESPKV.ONCE c 2 EXEC"]
+    assert str(node.pipeline(*requests)).count(UPGRADE) == 2
+    upgrade(cluster)
+    assert node.pipeline(*requests) == [1, b"OK", b"QUEUED", [2]]
+
+
 def test_stored_rules_name_newer_commands_only_after_the_upgrade(
     cluster: SimulatedCluster, node: SimulatedNode
 ) -> None:
