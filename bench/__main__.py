@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bench import report
+from bench.applications.feed import feed
 from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
@@ -59,6 +60,7 @@ SCENARIOS = {
     "small-values": small_values,
     "field-expiry": field_expiry,
     "retries": retries,
+    "feed": feed,
     "cliffs": cliffs,
     "many-keys": many_keys,
     "huge-commands": huge_commands,

@@ -11,7 +11,7 @@ from respkv.acl.selector import READ
 from respkv.acl.used_keys import used_keys
 from respkv.acl.user import User
 from respkv.commands.common.glob import matcher
-from respkv.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command
+from respkv.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command, resolve_subcommand
 from respkv.errors import CommandError, ReservedForFeed
 from respkv.keyspace.feed import Feed
 
@@ -27,6 +27,8 @@ _OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
 
 def check_feed_access(feed: Feed, user: User | None, command: Command, argv: Argv) -> None:
     """Raise CommandError if a call would change the events, or show a name that the user may not see."""
+    if command.subcommands:
+        command = resolve_subcommand(command, argv)
     if command.flags & (SCRIPT | ADMIN):  # a script's calls are checked one by one
         return
     if not any([argv[at] == feed.name for at, _ in used_keys(command, argv)]):

@@ -83,6 +83,15 @@ class RespClient:
         decoded: Reply = reply
         return decoded
 
+    def pipeline(self, commands: list[Any]) -> list[Any]:
+        """Send commands, each a tuple of words, and return their replies; raises like `call`."""
+        self.send(b"".join(map(pack_command, commands)))
+        replies = [self.receive() for _ in commands]
+        for reply in replies:
+            if type(reply) is ReplyError:
+                raise Refused(str(reply))
+        return replies
+
     def send(self, requests: bytes) -> None:
         """Send encoded commands without waiting for their replies.
 

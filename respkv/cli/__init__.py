@@ -66,7 +66,14 @@ Migrate from and to Redis or Valkey (all accept --json):
   respkv import --finish | --abort      cut over, or give up
   respkv export FILE.rdb [--for redis|valkey] [--from-backup URL]
                                         write one moment as a file that they load
+  respkv export --follow redis://HOST:PORT
+                                        keep a running one up to date from the change feed
   respkv compare URL URL                list the differences between two servers
+
+Record every change in a stream (all accept --json):
+  respkv feed on [--prefix P ...] [--keep N]
+                                        turn the change feed on
+  respkv feed off | status | tail       discard it; list its streams; print its events
 
 Inspect and repair:
   respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
@@ -76,7 +83,7 @@ Inspect and repair:
                                         check the disk, limits, clock and port
   respkv version                        print the version
 
-The probes, respkv cluster, backup, restore, import and export connect with:
+The probes, respkv cluster, backup, restore, import, export and feed connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.
@@ -94,6 +101,7 @@ COMMANDS = (
     "import",
     "export",
     "compare",
+    "feed",
     "wal",
     "doctor",
     "version",
@@ -172,6 +180,10 @@ def _dispatch(arguments: list[str]) -> int:
         from respkv.cli.migration.compare import compare
 
         return compare(arguments[1:])
+    if command == "feed":
+        from respkv.cli.feed import feed
+
+        return feed(arguments[1:])
     if command == "wal":
         from respkv.cli.wal import wal
 

@@ -35,6 +35,7 @@ from respkv.http.routes import (
     dev,
     diagnose,
     docs,
+    feed,
     health,
     kv,
     kv_bulk,
@@ -89,7 +90,19 @@ def create_app(
     )
     for problem in (Problem, ResponseError, HTTPException, RequestValidationError):
         app.add_exception_handler(problem, handle_error)
-    for part in (kv_bulk, kv, browse, command, upstash, session, health, metrics, dashboard, docs):
+    for part in (
+        kv_bulk,
+        kv,
+        browse,
+        command,
+        feed,
+        upstash,
+        session,
+        health,
+        metrics,
+        dashboard,
+        docs,
+    ):
         app.include_router(part.router)
     for part in (overview, status, members, diagnose):
         app.include_router(part.router, dependencies=[Depends(require_info)])

@@ -16,6 +16,7 @@ TITLES: Final = {
     405: "Method not allowed",
     408: "Request timeout",
     409: "Already exists",
+    410: "Gone",
     412: "Precondition failed",
     413: "Request too large",
     415: "Unsupported media type",

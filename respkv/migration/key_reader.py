@@ -3,9 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, Final, TypeAlias
 
-from hiredis import ReplyError
-
-from respkv.admin.client import Refused, RespClient, pack_command
+from respkv.admin.client import Refused, RespClient
 from respkv.backup.writer.pipeline import Address
 from respkv.cluster.info_parser import parse_info_value
 from respkv.errors import CommandError
@@ -143,10 +141,4 @@ class KeyReader:
 
     def _run(self, address: Address, commands: list[Any]) -> list[Any]:
         with self.server.explaining():
-            client = self._client(address)
-            client.send(b"".join(map(pack_command, commands)))
-            replies = [client.receive() for _ in commands]
-            for reply in replies:
-                if type(reply) is ReplyError:
-                    raise Refused(str(reply))
-        return replies
+            return self._client(address).pipeline(commands)

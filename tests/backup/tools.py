@@ -17,6 +17,7 @@ from respkv.backup.times import format_time, now_ms
 from respkv.cli.backup.backup import backup
 from respkv.cli.backup.restore import restore
 from respkv.cli.cluster import cluster
+from respkv.cli.feed import feed
 from respkv.cli.migration.compare import compare
 from respkv.cli.migration.export import export
 from respkv.cli.migration.import_ import import_
@@ -24,7 +25,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 MARGIN_MS = 15  # between a moment and the writes around it; log time may be a little off
 _PROGRAMS = {"backup": backup, "restore": restore, "cluster": cluster}
-_PROGRAMS |= {"import": import_, "export": export, "compare": compare}
+_PROGRAMS |= {"import": import_, "export": export, "compare": compare, "feed": feed}
 
 
 class Result(NamedTuple):

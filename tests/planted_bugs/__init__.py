@@ -9,6 +9,7 @@ from tests.planted_bugs import (
     clocks,
     consensus,
     expiry,
+    feed,
     health,
     log,
     membership,
@@ -39,4 +40,5 @@ BUGS = [
     *backup.BUGS,
     *settings.BUGS,
     *retries.BUGS,
+    *feed.BUGS,
 ]

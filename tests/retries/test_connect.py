@@ -141,7 +141,7 @@ def test_counting_under_simulated_faults(is_replicated: bool) -> None:
 
 @pytest.mark.system
 def test_counting_through_a_leader_kill(tmp_path: Path) -> None:
-    assert "200 INCRs counted 200 with" in prove(tmp_path, ["counters"], 1)[0]
+    assert "200 INCRs counted 200 with" in prove(tmp_path, ["counters", "mirror"], 1)[0]
 
 
 @pytest.mark.system

@@ -45,10 +45,11 @@ class Router:
         Refused, Unreachable: the node at `seed` cannot be queried.
     """
 
-    def __init__(self, seed: Target, timeout: float) -> None:
+    def __init__(self, seed: Target, timeout: float, name: str = "the target") -> None:
         self.is_cluster_mode = False
         self.has_password = bool(seed.password)
         self.nodes: list[Address] = [(seed.host, seed.port)]  # reachable; the first is the default
+        self._name = name  # for messages
         self._seed = seed
         self._timeout = timeout
         self._db = 0
@@ -112,7 +113,7 @@ class Router:
                 deadline = deadline or time.monotonic() + self._timeout
                 if time.monotonic() > deadline:
                     raise BackupError(
-                        f"the target has been unavailable for {self._timeout:g} s: {error}"
+                        f"{self._name} has been unavailable for {self._timeout:g} s: {error}"
                     ) from None
             time.sleep(RETRY_SECONDS)
             self._rediscover()

@@ -1,9 +1,11 @@
-"""`respkv export`: writes one moment of a deployment or a backup as an RDB file."""
+"""`respkv export`: writes one moment as an RDB file, or keeps another server up to date."""
 
 import argparse
 import gc
-from contextlib import ExitStack
+import signal
+from contextlib import ExitStack, closing
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -12,9 +14,13 @@ from respkv.backup.history.cut import exactness
 from respkv.backup.times import format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.cli.migration.common import TARGET_PASSWORD, URL_HELP, EventPrinter, parse_server
 from respkv.keyspace.rdb import versions
 from respkv.keyspace.rdb.file_writer import REDIS, VALKEY
 from respkv.migration.export import current_history, export_history, new_file
+from respkv.migration.feed.client import FeedClient
+from respkv.migration.feed.mirror import LiveExport
+from respkv.migration.server import Server
 
 _READERS: Final = {
     versions.REDIS_7_0: "Redis 7.0 or later, and Valkey",
@@ -34,8 +40,13 @@ def export(arguments: list[str]) -> int:
         options.generation is not None and not options.url
     ):
         parser.error("a past moment requires --from-backup URL")
-    if options.file == "-" or "://" in options.file:
-        parser.error("name a file to write, such as dump.rdb")
+    if options.follow is not None:
+        server = parse_server(parser, options.follow, TARGET_PASSWORD)
+        if options.file or options.dialect or server.db:
+            parser.error("--follow copies all databases to a server: omit FILE, --for and /DB")
+        return common.run_reporting_errors("respkv export", options, partial(_follow, server))
+    if options.file in (None, "-") or "://" in options.file:
+        parser.error("name a file to write, such as dump.rdb, or a server with --follow URL")
     gc.disable()  # collections would take longer than the replay
     return common.run_reporting_errors("respkv export", options, _run)
 
@@ -44,23 +55,43 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="respkv export",
         description="Write one moment of a running respkv, or of a backup, as an RDB file that Redis "
-        "and Valkey load.",
+        "and Valkey load; or keep one of them up to date.",
+        epilog=f"{URL_HELP} The password may also be in {TARGET_PASSWORD}.",
         parents=[common.shared_options()],
     )
     add, source = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
-    add("file", metavar="FILE", help="the file to write, such as dump.rdb")
+    add("file", nargs="?", metavar="FILE", help="the file to write, such as dump.rdb")
     add(
         "--for",
         dest="dialect",
         choices=(REDIS, VALKEY),
         help="use this server's newer format if the data needs it, as field deadlines do",
     )
-    add("--force", action="store_true", help="replace the file if it exists")
+    add("--force", action="store_true", help="replace an existing file, or a server's keys")
+    source("--follow", metavar="URL", help="keep this server up to date from the change feed")
     source("--from-backup", dest="url", metavar="URL", help=f"read a backup: {common.URL_HELP}")
     source("--from-dir", nargs="+", metavar="DIR", help="read the directories of stopped nodes")
     add_moment_options(parser)
     common.add_timeout_option(parser)
     return parser
+
+
+def _follow(server: Server, options: argparse.Namespace) -> int:
+    with (
+        closing(FeedClient(options.target, options.timeout)) as source,
+        closing(EventPrinter(options.json)) as printer,
+    ):
+        live = LiveExport(source, server, printer)
+        live.check(options.force)
+
+        def stop(number: int, _: object) -> None:
+            signal.signal(number, signal.SIG_DFL)
+            live.is_stopping = True
+
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, stop)
+        live.run(options.timeout)
+    return 0
 
 
 def _run(options: argparse.Namespace) -> int:

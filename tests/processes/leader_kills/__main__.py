@@ -10,9 +10,11 @@ from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.processes.leader_kills.counters import Counters
 from tests.processes.leader_kills.loop import Workload, run
+from tests.processes.leader_kills.mirror import Mirrored
 
 WORKLOADS: dict[str, Callable[[LocalCluster], Workload]] = {
     "counters": Counters,
+    "mirror": Mirrored,
 }
 
 

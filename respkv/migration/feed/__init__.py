@@ -1,0 +1,1 @@
+"""Clients of the change feed: `respkv feed` and `respkv export --follow`."""

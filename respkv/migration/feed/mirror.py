@@ -1,0 +1,185 @@
+"""`respkv export --follow`: copies all keys, and then each key that the change feed names.
+
+A key is read after its event, so the copy is at least as new as the event, and any later change has
+an event of its own. For the same reason a flush or a swap cannot be repeated at the destination,
+which may hold newer values already: the database is scanned again instead.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from typing import Any, Final
+
+from respkv.admin.client import Refused
+from respkv.admin.feed import GAP, NOW, Cursor
+from respkv.keyspace.feed import FLUSHED, SWAPPED
+from respkv.migration.errors import MigrationError, ServerUnavailable
+from respkv.migration.feed.client import POLL_SECONDS, FeedClient
+from respkv.migration.feed.destination import Destination
+from respkv.migration.key_reader import SCAN_KEYS
+from respkv.migration.server import Server
+
+STATUS_SECONDS: Final = 1.0
+_OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
+
+
+class Mirror:
+    """Lasts for one connection to the destination, and until the first gap in the feed."""
+
+    def __init__(self, source: FeedClient, destination: Destination) -> None:
+        self.events = self.keys = 0  # read and written so far
+        self._source = source
+        self._destination = destination
+        streams = source.require_on()
+        self.prefixes = tuple(streams[0].prefixes)
+        self._cursor = Cursor(NOW, streams)
+        self._scans = {db: self._rescan(db) for db in self._used_databases()}
+        self._functions = b""
+
+    @property
+    def is_scanning(self) -> bool:
+        """Whether a database is still being copied as a whole."""
+        return bool(self._scans)
+
+    def step(self) -> bool:
+        """Handle the next events and one page of a scan; return whether there was any work."""
+        events = self._source.read(self._cursor)
+        changed: defaultdict[int, set[bytes]] = defaultdict(set)
+        for event in events:
+            self._cursor.advance(event)
+            if event.event in _OF_DATABASES:
+                self._scans[event.db] = self._rescan(event.db)
+            else:
+                changed[event.db].add(event.key)
+        self.events += len(events)
+        if self._scans:
+            db, scan = next(iter(self._scans.items()))
+            if (page := next(scan, None)) is None:
+                del self._scans[db]
+            else:
+                changed[db].update(key for key in page if key.startswith(self.prefixes or b""))
+        for db, keys in changed.items():
+            while keys:
+                self._copy(db, [keys.pop() for _ in range(min(len(keys), SCAN_KEYS))])
+        return bool(events or self._scans)
+
+    def catch_up(self) -> None:
+        """Return once the destination has every write that was acknowledged before this call."""
+        end = Cursor(NOW, self._source.require_on())
+        while self._scans or not self._cursor.has_reached(end):
+            self.step()
+        self.copy_functions()
+
+    def copy_functions(self) -> None:
+        """Copy the function libraries, which have no events, if they have changed."""
+        payload = self._source.router.call(b"FUNCTION", b"DUMP")
+        if payload == self._functions:
+            self._destination.run(0, [(b"PING",)])  # notices a restart while nothing is written
+        else:
+            self._destination.run(0, [(b"FUNCTION", b"RESTORE", payload, b"REPLACE")])
+            self._functions = payload
+
+    def _used_databases(self) -> list[int]:
+        if self._source.router.is_cluster_mode:
+            return [0]
+        count = int(self._source.router.call(b"CONFIG", b"GET", b"databases")[1])
+        sizes = [self._source.run([(b"", (b"DBSIZE",))], db)[0] for db in range(count)]
+        at_destination = self._destination.databases()
+        return [db for db in range(count) if sizes[db] or db in at_destination]
+
+    def _rescan(self, db: int) -> Iterator[list[bytes]]:
+        """Yield the keys that only the destination has, and then all keys of the source."""
+        for keys in self._destination.scan(db):
+            counts = self._source.run([(key, (b"EXISTS", key)) for key in keys], db)
+            yield [key for key, count in zip(keys, counts, strict=True) if not count]
+        scan, cursor = b"CLUSTERSCAN" if self._source.router.is_cluster_mode else b"SCAN", b""
+        while cursor != b"0":  # a cursor stays valid at another leader
+            call = scan, cursor or b"0", b"COUNT", SCAN_KEYS
+            ((cursor, keys),) = self._source.run([(cursor, call)], db)
+            yield keys
+
+    def _copy(self, db: int, keys: list[bytes]) -> None:
+        names = b"DUMP", b"PEXPIRETIME"
+        replies = self._source.run([(key, (name, key)) for key in keys for name in names], db)
+        values = {
+            key: None if payload is None or deadline_ms == -2 else (payload, max(deadline_ms, 0))
+            for key, payload, deadline_ms in zip(keys, replies[::2], replies[1::2], strict=True)
+        }
+        self._destination.write(db, values)
+        self.keys += len(keys)
+
+
+class LiveExport:
+    """Runs a `Mirror`, and a new one after a gap or a lost connection to the destination."""
+
+    def __init__(
+        self, source: FeedClient, server: Server, report: Callable[[str, str, dict[str, Any]], None]
+    ) -> None:
+        self.is_stopping = False  # set it to make `run` catch up and return
+        self._source = source
+        self._server = server
+        self._report = report
+        self._reached_at = time.monotonic()  # when the destination last responded
+
+    def check(self, replaces: bool) -> None:
+        """Raise MigrationError unless the feed is on, and the destination may be overwritten."""
+        self._source.require_on()
+        name = self._server.name
+        with closing(Destination(self._server)) as destination:
+            if destination.has_feed():
+                raise MigrationError(
+                    f"{name} has a change feed, so it may be the source: give the destination "
+                    "after --follow, and the source with --host and --port"
+                )
+            if destination.databases() and not replaces:
+                raise MigrationError(
+                    f"{name} is not empty: add --force to overwrite its keys, and to delete those "
+                    "that the source lacks"
+                )
+
+    def run(self, timeout: float) -> None:
+        """Follow until stopped.
+
+        Raises:
+            BackupError, Refused: a side is unavailable for `timeout` seconds, or refuses a command.
+        """
+        while True:
+            try:
+                with closing(Destination(self._server)) as destination:
+                    return self._follow(Mirror(self._source, destination))
+            except ServerUnavailable:
+                if time.monotonic() - self._reached_at > timeout:
+                    raise
+                reason = f"{self._server.name} is unavailable, and may have lost keys"
+                time.sleep(STATUS_SECONDS)
+            except Refused as refusal:
+                if not str(refusal).startswith(GAP):
+                    raise
+                self._source.require_on()
+                reason = "The feed has a gap; if that recurs, raise 'respkv feed on --keep'"
+            self._report("warning", f"{reason}. Copying all keys again.", {})
+
+    def _follow(self, mirror: Mirror) -> None:
+        if mirror.prefixes:
+            self._report("warning", "Only the keys with the feed's prefixes are exported.", {})
+        status_due = 0.0
+        while not self.is_stopping:
+            if not mirror.step():
+                time.sleep(POLL_SECONDS)
+            if time.monotonic() >= status_due:
+                mirror.copy_functions()
+                self._reached_at = time.monotonic()
+                status_due = self._reached_at + STATUS_SECONDS
+                self._report_phase(
+                    "status", "copying" if mirror.is_scanning else "following", mirror
+                )
+        self._report("stopping", "Copying the last changes; a second signal aborts.", {})
+        mirror.catch_up()
+        self._report_phase("finished", "finished", mirror)
+
+    def _report_phase(self, event: str, phase: str, mirror: Mirror) -> None:
+        message = (
+            f"{phase.capitalize()}: events read: {mirror.events:,}, keys written: {mirror.keys:,}."
+        )
+        self._report(event, message, {"phase": phase, "events": mirror.events, "keys": mirror.keys})

@@ -1,0 +1,20 @@
+"""Bugs in the change feed."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+_FEED = "tests.simulation.feed"
+
+BUGS = [
+    PlantedBug(
+        "a change without its event",
+        "keyspace/keyspace.py",
+        [("not kind & (NEW | KEY_MISS)", "not kind & (NEW | KEY_MISS | EXPIRED)")],
+        simulation=_FEED,
+    ),
+    PlantedBug(
+        "a snapshot turns the feed off",
+        "keyspace/keyspace.py",
+        [("self.has_feed = self.feed.keep > 0", "pass")],
+        simulation=_FEED,
+    ),
+]
