@@ -5,9 +5,12 @@ from contextlib import suppress
 from respkv.commands.table import resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.base import Packed
+from respkv.keyspace.packing import unpack
 from respkv.keyspace.rdb.containers import neutral_of
 from respkv.keyspace.rdb.values import payload_of
 from respkv.keyspace.types.stream import Stream
+from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.unblock import serve_ready
 from tests.feed.calls import WRITES, Calls
 
@@ -27,19 +30,26 @@ def stored(keyspace):
 
 class MirroredKeyspace:
     def __init__(self):
-        self.keyspace = Keyspace(2)
+        self.keyspace, self._unpacked = Keyspace(2), Keyspace(2)
         self.events = set()
         self._mirror = {}
         self._start = b"-"
         self.apply([b"RESPKV.FEED", b"ON", b"__feed__", b"100"])
 
     def apply(self, argv, elapsed_ms=1):
-        keyspace = self.keyspace
-        keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms + elapsed_ms)
-        keyspace.applying = True
-        with suppress(CommandError):
-            resolve_logged(argv).handler(keyspace, argv)
-        serve_ready(keyspace)
+        """Run a command, also on a second replica that keeps its values in the other form."""
+        for database in self._unpacked.databases:
+            for key, value in list(database.values.items()):
+                if isinstance(value, Packed):
+                    unpack(database, key, value)
+        for keyspace in (self.keyspace, self._unpacked):
+            keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms + elapsed_ms)
+            keyspace.applying, keyspace.effects = True, EntryEffects(keyspace, 1 << 20, False)
+            with suppress(CommandError):
+                resolve_logged(argv).handler(keyspace, argv)
+            keyspace.applying = True
+            serve_ready(keyspace)
+        assert self.keyspace.feed.dump() == self._unpacked.feed.dump(), argv
 
     def check(self, cause):
         """Update the mirror from the new events, and compare it; return whether there were any."""

@@ -140,7 +140,7 @@ def test_counting_under_simulated_faults(is_replicated: bool) -> None:
 
 
 @pytest.mark.system
-def test_counting_through_a_leader_kill(tmp_path: Path) -> None:
+def test_counting_and_mirroring_through_a_leader_kill(tmp_path: Path) -> None:
     assert "200 INCRs counted 200 with" in prove(tmp_path, ["counters", "mirror"], 1)[0]
 
 
