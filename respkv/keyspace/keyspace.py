@@ -23,7 +23,6 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import Deadlines, window_end_ms
-from respkv.keyspace.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
@@ -32,6 +31,7 @@ from respkv.keyspace.positions.requests import Requests
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.memory_estimate import (
     BUCKET_BYTES,

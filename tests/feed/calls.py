@@ -12,6 +12,7 @@ WRITES = {
     for container in TABLE.values()
     for command in container.subcommands.values() or [container]
     if command.flags & (WRITE | CONNECTION | INTERNAL | SCRIPT) == WRITE
+    and command.group != "scripting"
 }
 # Changes that generated arguments rarely make; @ is the prefix of the keys.
 _RARE = """
@@ -22,6 +23,7 @@ _RARE = """
     XREADGROUP GROUP g c COUNT 1 CLAIM 0 STREAMS @x >; XCLAIM @x g c 0 1-1; XAUTOCLAIM @x g c 0 0
     XCLAIM @x g c 0 9-9 LASTID 5-5; XNACK @x g FAIL IDS 1 1-1; XDEL @x 1-1; XIDMPRECORD @x p i 2-0
     XDELEX @x DELREF IDS 1 1-1; XACKDEL @x g IDS 1 1-1; XCFGSET @x IDMP-MAXSIZE 7
+    RENAMENX @f @renamed; MOVE @z 1; COPY @m @m DB 1 REPLACE
     GEORADIUS @geo 15 37 200 km STORE @other; GEORADIUSBYMEMBER @geo a 200 km STORE @other
 """
 

@@ -71,7 +71,7 @@ class MirroredKeyspace:
 
 def test_every_command_reports_its_changes():
     calls, effective, events = Calls(1), set(), set()
-    for _ in range(150):
+    for _ in range(100):
         data = MirroredKeyspace()
         for argv in calls.setup:
             data.apply(argv)

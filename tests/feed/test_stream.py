@@ -35,7 +35,7 @@ def blocked(cluster, line, db=0):
 
 
 @pytest.fixture
-def trio():
+def cluster():
     with SimulatedReplicatedCluster() as cluster:
         yield cluster
         cluster.advance(0.5)
@@ -44,16 +44,16 @@ def trio():
         assert len({keyspace.digest() for keyspace in keyspaces}) == 1
 
 
-def test_events_and_groups_survive_flushes_and_restarts(trio):
-    node = trio.followers()[0]
+def test_events_and_groups_survive_flushes_and_restarts(cluster):
+    node = cluster.followers()[0]
     send(node, f"SET a:0 1; {ON} a:; XGROUP CREATE __feed__ g $; SET b 1; SET a:1 1 PX 5")
-    trio.advance(2)
+    cluster.advance(2)
     send(node, "SELECT 2; EVAL redis.call('INCR','a:2') 0; LPOP a:2; SWAPDB 2 3; FLUSHALL")
     first = send(node, "XREADGROUP GROUP g c COUNT 2 STREAMS __feed__ >")
     assert send(node, f"XACK __feed__ g {first[0][1][0][0].decode()}") == 1
-    for each in trio.nodes:
+    for each in cluster.nodes:
         each.kill()
-    trio.start(*trio.nodes)
+    cluster.start(*cluster.nodes)
     expected = ["0 set a:1", "0 expire a:1", "0 expired a:1", "2 incrby a:2"]
     expected += ["2 swapdb", "3 swapdb", "0 flushdb", "3 flushdb"]
     assert events(send(node, "XREAD STREAMS __feed__ 0")) == expected
@@ -61,15 +61,15 @@ def test_events_and_groups_survive_flushes_and_restarts(trio):
     assert events(send(node, f"{GROUP_READ} >")) == expected[2:]
 
 
-def test_waiting_readers_of_any_database_get_an_expiry(trio):
-    send(trio.leader(), f"{ON}; SET k v PX 2000; XGROUP CREATE __feed__ g $")
-    plain = blocked(trio, "XREAD BLOCK 0 STREAMS __feed__ $", db=5)
-    grouped = blocked(trio, "XREADGROUP GROUP g c BLOCK 0 STREAMS __feed__ >")
+def test_waiting_readers_of_any_database_get_an_expiry(cluster):
+    send(cluster.leader(), f"{ON}; SET k v PX 2000; XGROUP CREATE __feed__ g $")
+    plain = blocked(cluster, "XREAD BLOCK 0 STREAMS __feed__ $", db=5)
+    grouped = blocked(cluster, "XREADGROUP GROUP g c BLOCK 0 STREAMS __feed__ >")
     assert events(plain.reply()) == events(grouped.reply()) == ["0 expired k"]
 
 
-def test_a_reader_behind_the_retention_gets_an_error(trio):
-    node = trio.leader()
+def test_a_reader_behind_the_retention_gets_an_error(cluster):
+    node = cluster.leader()
     send(node, f"{ON}; XGROUP CREATE __feed__ g $; SET k v; {GROUP_READ} >")
     seen = last_id(node)
     assert len(events(send(node, f"MSET{' k v' * 10}; XREAD STREAMS __feed__ {seen}"))) == 10
@@ -84,22 +84,22 @@ def test_a_reader_behind_the_retention_gets_an_error(trio):
 
 
 @pytest.mark.parametrize("cause", [OVERFLOW, OFF, f"{OFF}; SET k v; {ON}"])
-def test_waiting_and_returning_readers_learn_of_a_gap(trio, cause):
-    node = trio.leader()
+def test_waiting_and_returning_readers_learn_of_a_gap(cluster, cause):
+    node = cluster.leader()
     send(node, f"{ON}; XGROUP CREATE __feed__ g $")
     seen = last_id(node)
     lines = "XREAD BLOCK 0 STREAMS __feed__ $", "XREADGROUP GROUP g c BLOCK 0 STREAMS __feed__ >"
-    clients = [blocked(trio, line) for line in lines]
+    clients = [blocked(cluster, line) for line in lines]
     send(node, cause)
     assert [str(client.reply())[:7] for client in clients] == ["FEEDGAP"] * 2
     assert send(node, f"XREAD STREAMS __feed__ {seen}").startswith("FEEDGAP")
 
 
-def test_clients_cannot_write_to_it(trio):
-    mover = blocked(trio, "BLMOVE l __feed__ LEFT LEFT 0")
-    send(trio.leader(), f"{ON}; RPUSH l __feed__")
+def test_clients_cannot_write_to_it(cluster):
+    mover = blocked(cluster, "BLMOVE l __feed__ LEFT LEFT 0")
+    send(cluster.leader(), f"{ON}; RPUSH l __feed__")
     assert str(mover.reply()).startswith("UNBLOCKED")
-    for node in (trio.leader(), trio.followers()[0]):
+    for node in (cluster.leader(), cluster.followers()[0]):
         for line in (
             *("XADD __feed__ * a b", "XTRIM __feed__ MAXLEN 0", "DEL l __feed__"),
             *("SELECT 1; SET __feed__ v", "RENAME l __feed__", "SORT l ALPHA STORE __feed__"),
@@ -112,8 +112,8 @@ def test_clients_cannot_write_to_it(trio):
     assert events(send(node, "XREAD STREAMS __feed__ 0")) == ["0 rpush l"]
 
 
-def test_its_name_is_an_ordinary_key_while_it_is_off(trio):
-    node = trio.leader()
+def test_its_name_is_an_ordinary_key_while_it_is_off(cluster):
+    node = cluster.leader()
     send(node, f"{ON}; {OFF}; ACL SETUSER u on nopass +@all ~__feed__")
     assert send(node, "AUTH u x; SELECT 3; XADD __feed__ 5 a b") == b"5-0"
     assert "database 3 has a key named __feed__" in send(node, ON)
@@ -141,8 +141,8 @@ def check_permissions(run):
 
 
 @pytest.mark.parametrize("at_leader", [True, False])
-def test_a_reader_must_be_allowed_to_read_all_covered_keys(trio, at_leader):
-    node = trio.leader() if at_leader else trio.followers()[0]
+def test_a_reader_must_be_allowed_to_read_all_covered_keys(cluster, at_leader):
+    node = cluster.leader() if at_leader else cluster.followers()[0]
     check_permissions(lambda lines: send(node, lines))
 
 

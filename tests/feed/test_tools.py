@@ -20,6 +20,8 @@ from tests.migration.sources import REDIS_7, REDIS_8, VALKEY, Source
 from tests.migration.tools import assert_equal
 from tests.migration.workload import write_some
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def standalone(tmp_path_factory):

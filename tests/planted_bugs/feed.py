@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_FEED = "tests.simulation.feed"
+_FEED = "tests.feed.simulation"
 
 BUGS = [
     PlantedBug(

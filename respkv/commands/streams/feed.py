@@ -25,9 +25,9 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import CommandError
-from respkv.keyspace.feed import FEED_NAME
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.types.feed import FEED_NAME
 from respkv.keyspace.types.sorted_ids import SortedIds
 from respkv.keyspace.types.stream import Stream
 from respkv.wire.reply import OK, Reply

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from respkv.admin.client import Refused
 from respkv.admin.feed import GAP, NOW, Cursor
-from respkv.keyspace.feed import FLUSHED, SWAPPED
+from respkv.keyspace.types.feed import FLUSHED, SWAPPED
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.feed.client import POLL_SECONDS, FeedClient
 from respkv.migration.feed.destination import Destination

@@ -1,6 +1,6 @@
 """Simulates readers of the change feed, under faults and while replicas move.
 
-python -m tests.simulation.feed [--seed N | --seeds A..B] [--seconds 60]
+python -m tests.feed.simulation [--seed N | --seeds A..B] [--seconds 60]
 """
 
 import sys
@@ -82,4 +82,4 @@ class FeedCluster(ScalingCluster):
 
 
 if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.feed", FeedCluster, 60, SHOWN))
+    sys.exit(run_seeds("tests.feed.simulation", FeedCluster, 60, SHOWN))

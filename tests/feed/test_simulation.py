@@ -1,6 +1,6 @@
-"""A seed of feed readers; `python -m tests.simulation.feed` runs more."""
+"""A seed of feed readers; `python -m tests.feed.simulation` runs more."""
 
-from tests.simulation.feed import FeedCluster
+from tests.feed.simulation import FeedCluster
 from tests.simulation.few_seeds import run_until_exercised
 
 
