@@ -3,6 +3,7 @@
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import cache
 
 from fastapi import Depends, FastAPI, Request
 from fastapi.exceptions import RequestValidationError
@@ -20,7 +21,7 @@ from respkv.http.backend.topology import Topology
 from respkv.http.backend.upstash_scripts import UpstashScripts
 from respkv.http.backend.users import Users
 from respkv.http.credentials import Credentials
-from respkv.http.middleware.idempotency import Idempotency
+from respkv.http.middleware.idempotency import Idempotency, with_header
 from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.security import AccessGuard
@@ -114,6 +115,8 @@ def create_app(
     app.add_middleware(PrefixedLocation)
     app.add_middleware(AccessGuard, protected=protected)
     app.add_middleware(Limits)
+    describe = app.openapi
+    app.openapi = cache(lambda: with_header(describe()))  # type: ignore[method-assign]
     return app
 
 
