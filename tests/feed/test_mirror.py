@@ -71,7 +71,9 @@ class MirroredKeyspace:
 
 def test_every_command_reports_its_changes():
     calls, effective, events = Calls(1), set(), set()
-    for _ in range(100):
+    for number in range(2_000):
+        if number >= 100 and effective >= WRITES.keys():
+            break
         data = MirroredKeyspace()
         for argv in calls.setup:
             data.apply(argv)
