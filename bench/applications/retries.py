@@ -33,8 +33,14 @@ WORKLOADS: dict[str, tuple[Callable[[Any], object], int]] = {
 
 
 def retries(bench: Bench) -> list[Figure]:
-    """Measure a standalone server with one client; `everysec` keeps fsync from hiding the cost."""
-    figures = {name: Figure(f"CPU, respkv.connect / redis-py: {name}", "x") for name in WORKLOADS}
+    """Measure a standalone server with one client."""
+    return [*_figures(bench, "always"), *_figures(bench, "everysec")]
+
+
+def _figures(bench: Bench, policy: str) -> list[Figure]:
+    figures = {
+        name: Figure(f"CPU, respkv.connect / redis-py, {policy}: {name}", "x") for name in WORKLOADS
+    }
     for figure in figures.values():
         figure.goals = both_builds(Goal("≤", RATIO_MAX))
 
@@ -42,7 +48,7 @@ def retries(bench: Bench) -> list[Figure]:
         if build.is_redis:
             return
         with (
-            running(build, bench.scratch, "everysec") as server,
+            running(build, bench.scratch, policy) as server,
             respkv.connect(f"redis://127.0.0.1:{server.port}") as once,
             redis.Redis("127.0.0.1", server.port) as plain,
         ):
@@ -56,5 +62,5 @@ def retries(bench: Bench) -> list[Figure]:
                     seconds[client] += server.cpu_seconds_when_idle()
                 figures[name].add(build.name, seconds[once] / seconds[plain])
 
-    bench.run_rounds("retries", measure)
+    bench.run_rounds(f"retries, {policy}", measure)
     return list(figures.values())

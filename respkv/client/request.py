@@ -2,6 +2,7 @@
 
 import os
 import time
+from base64 import b64encode
 from collections.abc import Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -89,7 +90,7 @@ class Retries:
             while (identity := self.idle.pop()).process != os.getpid():
                 pass
         except IndexError:
-            identity = Identity(os.urandom(12).hex(), os.getpid())
+            identity = Identity(b64encode(os.urandom(12)).decode(), os.getpid())
         identity.sequence = max(identity.sequence + 1, time.time_ns() // 1000 + self._offset_us)
         return identity
 

@@ -1,5 +1,6 @@
 """Counts with `respkv.connect`, and at the same time with plain redis-py and its retries."""
 
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -15,6 +16,16 @@ from tests.harness.local_replicated import LocalReplicated
 THREADS = 8  # of each kind
 CALLS = 25  # by each thread in a burst, so 500 kills make 100,000
 ONCE, PLAIN = "{kills}:once", "{kills}:plain"
+
+
+def _increment(client: Any, key: str) -> int:
+    while True:
+        try:
+            return int(client.incr(key))
+        except redis.BusyLoadingError:  # which redis-py's cluster client leaves to its caller
+            if key == ONCE:
+                raise
+            time.sleep(0.1)
 
 
 class Counters:
@@ -51,7 +62,7 @@ class Counters:
                 self._clients[key, thread].close()
                 self._clients[key, thread] = self._client(key, thread)
             for call in range(CALLS):
-                self._replies[key].append(self._clients[key, thread].incr(key))
+                self._replies[key].append(_increment(self._clients[key, thread], key))
                 if key == ONCE and call == CALLS // 5:
                     under_way()
 
