@@ -28,8 +28,8 @@ _RESPONSES: Final = {
 _PARAMETER: Final = {
     "name": "Idempotency-Key",
     "in": "header",
-    "description": "A unique text, such as a UUID. A repeat with it gets the first response",
-    "schema": {"type": "string", "minLength": 1, "maxLength": KEY_BYTES_MAX},
+    "description": "Up to 255 unique bytes, such as a UUID. A repeat gets the first response",
+    "schema": {"type": "string"},
 }
 
 

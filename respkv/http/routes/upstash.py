@@ -65,7 +65,8 @@ _ERRORS: Final[dict[int | str, dict[str, Any]]] = {
     status: {
         "description": description,
         "content": {
-            JSON: {"example": {"error": "ERR wrong number of arguments for 'get' command"}}
+            JSON: {"example": {"error": "ERR wrong number of arguments for 'get' command"}},
+            "application/problem+json": {},  # from middleware; it has the member `error` too
         },
     }
     for status, description in {
