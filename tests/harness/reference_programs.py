@@ -14,6 +14,10 @@ CONDA_PEERS = {"valkey": ("valkey-server", "9.1.0"), "redis-8": ("redis-server",
 UNPACK = Path(__file__).resolve().parents[1] / "reference-server"
 
 
+class NeedsMicromamba(RuntimeError):
+    """A server cannot be fetched from conda-forge. A test that needs it is skipped."""
+
+
 def prefer_unpacked() -> None:
     """Put the directory into which `tests/reference-server` unpacks first on the PATH."""
     folder = str(cache_folder() / f"redis-{VERSION}")
@@ -49,20 +53,24 @@ def unpack_reference() -> None:
             raise SystemExit(f"put redis-server {VERSION} on the PATH, and try again") from None
 
 
-def peer_server(name: str) -> str:
-    """Return the path of one of CONDA_PEERS, downloading it if needed.
+def conda_server(package: str, version: str) -> str:
+    """Return the path of a server from conda-forge, downloading it if needed.
 
     Raises:
         RuntimeError: micromamba is missing, or the download failed.
     """
-    package, version = CONDA_PEERS[name]
     program = conda_program(package, version, package)
     if program is None:
-        raise RuntimeError(
+        raise NeedsMicromamba(
             f"{package} {version} comes from conda-forge: put micromamba on the PATH. "
             f"bench runs without {package} if --builds does not name it"
         )
     return program
+
+
+def peer_server(name: str) -> str:
+    """Return the path of one of CONDA_PEERS; raises like `conda_server`."""
+    return conda_server(*CONDA_PEERS[name])
 
 
 def etcd_server() -> str:

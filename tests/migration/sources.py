@@ -6,9 +6,8 @@ from pathlib import Path
 
 from tests.backup.deployment import Deployment
 from tests.conftest import ServerProcess
-from tests.harness.reference_programs import peer_server, reference_server
+from tests.harness.reference_programs import conda_server, peer_server, reference_server
 from tests.harness.wait import wait_until
-from tests.tiers.conda_forge import conda_program
 
 REDIS_6, REDIS_7, REDIS_8, VALKEY = KINDS = ("redis-6", "redis-7", "redis-8", "valkey")
 OLDEST_VERSION = "6.2.5"  # that conda-forge has
@@ -17,7 +16,7 @@ OLDEST_VERSION = "6.2.5"  # that conda-forge has
 def program_of(kind: str) -> str:
     """Return the server program, fetching it if needed."""
     if kind == REDIS_6:
-        return conda_program("redis-server", OLDEST_VERSION, "redis-server")
+        return conda_server("redis-server", OLDEST_VERSION)
     return reference_server() if kind == REDIS_7 else peer_server(kind)
 
 

@@ -5,7 +5,12 @@ import shutil
 import subprocess
 
 from tests.backup.store.seaweedfs import MISSING, find_weed
-from tests.harness.reference_programs import CONDA_PEERS, peer_server, unpack_reference
+from tests.harness.reference_programs import (
+    CONDA_PEERS,
+    NeedsMicromamba,
+    peer_server,
+    unpack_reference,
+)
 from tests.manual.generated import ROOT
 from tests.migration.sources import REDIS_6, program_of
 
@@ -49,6 +54,8 @@ def _fetch_newer_references() -> None:
         for name in CONDA_PEERS:
             peer_server(name)
         program_of(REDIS_6)
+    except NeedsMicromamba:
+        print("micromamba is missing. Tests with Valkey, Redis 6 or 8 are skipped.", flush=True)
     except RuntimeError as error:
         raise SystemExit(str(error)) from None
 

@@ -10,6 +10,7 @@ import httpx
 import pytest
 import redis
 
+from tests.harness.reference_programs import NeedsMicromamba
 from tests.harness.wait import TimedOut
 
 # By precedence: a test with several markers belongs to the first. One without any is `default`.
@@ -23,7 +24,7 @@ REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, 
 # In the system tier these run first: started last, they would leave the other workers idle for minutes.
 LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/cli/", "tests/http/")
 
-# The only skips that CI accepts. Each depends on the kernel, the container or micromamba.
+# The skips that CI accepts, besides `NeedsMicromamba`. Each depends on the machine.
 ALLOWED_SKIPS = {
     "tests/backup/store/test_s3.py": "SeaweedFS is missing: install micromamba, or put weed (conda-forge: seaweedfs) on the PATH",
     "tests/deploy/test_chart.py": "helm is missing: install micromamba, or put helm on the PATH",
@@ -120,6 +121,8 @@ def pytest_runtest_makereport(
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
     _fail_unlisted_skip(report)
+    if call.excinfo is not None and call.excinfo.errisinstance(NeedsMicromamba):
+        report.outcome, report.longrepr = "skipped", (str(item.path), 0, str(call.excinfo.value))
     timed_out = call.excinfo is not None and _is_timeout(call.excinfo.value)
     report.may_retry = timed_out and tier_of(item) in RETRIED_TIERS
     return report
