@@ -33,41 +33,25 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     start: i64 = 0
     run_start: i64 = 0
     end: i64 = len(data)
-    missing: i64
-    digit: i64
-    length: i64
     run: list[Argv] = []
     name = key = b""  # of the last command
     count = 0
     try:
         while start < end and data[start] == 0x2A:  # "*"
-            at = start + 1
-            missing = data[at] - 0x30
-            at += 1
-            digit = data[at] - 0x30
-            while 0 <= digit <= 9 and 0 < missing < LENGTH_MAX:
-                missing = missing * 10 + digit
-                at += 1
-                digit = data[at] - 0x30
-            if data[at] != 0x0D or data[at + 1] != 0x0A or not 0 < missing < LENGTH_MAX:
+            missing, at = _read_length(data, start + 1)
+            if missing <= 0:
                 break
-            at += 2
             argv: Argv = []
             while missing and data[at] == 0x24:  # "$"
-                length = data[at + 1] - 0x30
-                at += 2
-                digit = data[at] - 0x30
-                while 0 <= digit <= 9 and 0 < length < LENGTH_MAX:
-                    length = length * 10 + digit
-                    at += 1
-                    digit = data[at] - 0x30
-                if data[at] != 0x0D or data[at + 1] != 0x0A or not 0 <= length < LENGTH_MAX:
+                length, at = _read_length(data, at + 1)
+                if length < 0:
                     break
-                at += 2
                 stop = at + length
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
-                if not argv and length:
+                if not argv and length == len(name) and _matches_at(name, data, at):
+                    argv.append(name)
+                elif not argv and length:
                     argv.append(_names[_find_slot(data, at, length)] or data[at:stop])
                 elif len(argv) == 1 and length == len(key) and _matches_at(key, data, at):
                     argv.append(key)  # reuse the object, and its cached hash
@@ -94,6 +78,23 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     return start
 
 
+def _read_length(data: bytes, at: "i64") -> "tuple[i64, i64]":
+    """Return the number on the line at `at`, or -1 if it is unusual, and the next line's offset."""
+    length: i64 = data[at]
+    length -= 0x30
+    if not 0 <= length <= 9:
+        return -1, at
+    while length < LENGTH_MAX:
+        at += 1
+        byte: i64 = data[at]
+        if byte == 0x0D and data[at + 1] == 0x0A:
+            return length, at + 2
+        if not (length and 0x30 <= byte <= 0x39):
+            break
+        length = length * 10 + byte - 0x30
+    return -1, at
+
+
 def _find_slot(data: bytes, start: "i64", length: "i64") -> "i64":
     """Return the slot of `_names` that holds the non-empty name at `start`, or else a free one."""
     first: i64 = data[start]
@@ -112,8 +113,10 @@ def _matches_at(expected: bytes, data: bytes, start: "i64") -> bool:
     at: i64 = len(expected)
     if at > COMPARED_BYTES_MAX:
         return False
-    while at:
+    while at > 0:
         at -= 1
-        if expected[at] != data[start + at]:
+        wanted: i64 = expected[at]
+        found: i64 = data[start + at]
+        if wanted != found:
             return False
     return True

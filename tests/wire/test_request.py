@@ -111,6 +111,11 @@ def test_scanning_stops_before_an_incomplete_command(argv: list[bytes], place: i
     assert runs == [([argv], data)]
 
 
+def test_scanning_gives_up_on_a_length_that_starts_with_no_digit() -> None:
+    for data in (b"*1\r\n$:\r\n0123456789\r\n", b"*:\r\n" + b"$1\r\nx\r\n" * 10):  # ":" follows "9"
+        assert parse_by_scanning(data, []) == 0
+
+
 def test_scanning_gives_up_on_numbers_that_no_chunk_can_hold() -> None:
     for data in (
         b"*%d\r\n" % scan.LENGTH_MAX,
