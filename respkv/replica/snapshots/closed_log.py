@@ -8,13 +8,12 @@ only at its end, and the builder holds one partition at a time.
 from array import array
 from collections.abc import Iterator
 from typing import Final
-from zlib import crc32
 
 from respkv.entry import VOID, Entry
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
-from respkv.log.records import BATCH_HEADER, entries_of, entry_spans
+from respkv.log.records import BATCH_HEADER, entries_of, entry_spans, fast_crc32
 from respkv.log.segment import closed_batches
 
 INDEX_BYTES_PER_ENTRY: Final = 8
@@ -40,7 +39,7 @@ class _Group:
         """Add the next entry's record, which is at `offset` of the segment."""
         self._offsets.append(offset)
         self._sizes.append(len(record))
-        self._checksum = crc32(record, self._checksum)
+        self._checksum = fast_crc32()(record, self._checksum)
         self.size += len(record)
         self.last_index += 1
 
@@ -51,7 +50,7 @@ class _Group:
             LogDamaged: the records have changed since the scan, or the segment was recycled.
         """
         records = self._read_records()
-        if crc32(records) != self._checksum:
+        if fast_crc32()(records) != self._checksum:
             raise LogDamaged(
                 self.segment.path,
                 self._offsets[0],
