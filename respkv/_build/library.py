@@ -8,6 +8,7 @@ import gc
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import setuptools
 from hot_modules import EACH_COMMAND, files_of, hot_modules
@@ -24,6 +25,8 @@ RUNTIME = ("bytearray_extra_ops.c", "bytes_ops.c", "dict_ops.c", "int_ops.c", "l
 TOP_LEVEL = re.compile(
     r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE
 )  # long, and runs once
+# The runtime's functions for one byte of a bytearray, whose calls cost more than their work
+BYTE_ACCESS = re.compile(r"^\w+ CPyByteArray_[GS]etItem\(.*\)", re.MULTILINE)
 
 
 class BuildLibrary(build_ext):
@@ -83,14 +86,24 @@ def _joined(sources):  # type: ignore[no-untyped-def]
     }.union(RUNTIME)
     files = {f"build/{level}{number}.c": "" for level in LEVELS for number in range(FILES)}
     lengths = dict.fromkeys(files, 0)
-    for source in sorted(sources, key=os.path.getsize, reverse=True):
+    codes = {source: Path(source).read_text(encoding="utf-8") for source in sources}
+    # A function can be inlined only within its own file.
+    together = {
+        source
+        for source in sources
+        if os.path.basename(source) in each_command and "CPyByteArray_SetItem" in codes[source]
+    }
+    for source in sorted(sources, key=lambda each: (each not in together, -len(codes[each]))):
         level = "command" if os.path.basename(source) in each_command else "other"
-        shortest = min([file for file in files if level in file], key=lengths.__getitem__)
-        with open(source, encoding="utf-8") as code:
-            for head in TOP_LEVEL.findall(code.read()):
-                files[shortest] += f'__attribute__((optimize("O0"))) {head};\n'
-        files[shortest] += f'#include "{os.path.abspath(source)}"\n'
-        lengths[shortest] += os.path.getsize(source)
+        target = min([file for file in files if level in file], key=lengths.__getitem__)
+        if source in together:
+            target = "build/command0.c"
+            for head in BYTE_ACCESS.findall(codes[source]):
+                files[target] += f"__attribute__((always_inline)) extern inline {head};\n"
+        for head in TOP_LEVEL.findall(codes[source]):
+            files[target] += f'__attribute__((optimize("O0"))) {head};\n'
+        files[target] += f'#include "{os.path.abspath(source)}"\n'
+        lengths[target] += os.path.getsize(source)
     for path, text in files.items():
         with open(path, "w") as file:
             file.write(text)
