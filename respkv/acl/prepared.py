@@ -42,6 +42,7 @@ class KeyCheck:
 
     def __init__(self, spec: KeySpec, patterns: KeyPatterns) -> None:
         self._spec = spec
+        self._range: tuple[int, int, int] = spec.keys
         self._is_range = spec.is_range() and not spec.finder and not spec.limit
         self._patterns = patterns
 
@@ -49,7 +50,7 @@ class KeyCheck:
         """Return whether all keys that the specification locates in a call match a pattern."""
         if not self._is_range:
             return all(self._patterns.match(argv[position]) for position in self._spec.find(argv))
-        at, last, step = self._spec.keys
+        at, last, step = self._range
         last = last + len(argv) if last < 0 else min(last, len(argv) - 1)
         while at <= last and self._patterns.match(argv[at]):
             at += step

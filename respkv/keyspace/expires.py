@@ -6,7 +6,7 @@ often deadlines were moved. A heap of (deadline, key) would retain each supersed
 its old time came, and one sweep could meet all of them.
 
 Each key position has a record of 16 bytes: the deadline, and two links that make its bucket a
-circular list. A dict of deadlines and a dict for each bucket would take 120 bytes a key, and 64
+linked list. A dict of deadlines and a dict for each bucket would take 120 bytes a key, and 64
 more for the copy of the key that EXPIRE brings.
 """
 
@@ -33,11 +33,12 @@ WORD_MASK: Final = (1 << WORD_BITS) - 1
 
 
 class Bucket:
-    """The position that entered a window last, and how many are there; the first follows it."""
+    """The positions that entered a window first and last; their outward links are undefined."""
 
-    __slots__ = ("count", "last")
+    __slots__ = ("count", "first", "last")
 
     def __init__(self, position: int) -> None:
+        self.first = position
         self.last = position
         self.count = 1
 
@@ -216,10 +217,10 @@ class Deadlines:
 
     def _first_positions(self, bucket: Bucket, count: int) -> list[int]:
         found: list[int] = []
-        position = bucket.last
+        position = bucket.first
         for _ in range(min(count, bucket.count)):
-            position = self._records.get(RECORD_WORDS * position + AFTER)
             found.append(position)
+            position = self._records.get(RECORD_WORDS * position + AFTER)
         return found
 
     def _first_keys(self, bucket: Bucket, count: int) -> list[bytes]:
@@ -253,12 +254,10 @@ class Deadlines:
             self._due[key] = deadline_ms
         bucket = self._buckets.get(window)
         if bucket is not None:
-            self._join(position, self._records.get(RECORD_WORDS * bucket.last + AFTER))
             self._join(bucket.last, position)
             bucket.last = position
             bucket.count += 1
             return
-        self._join(position, position)
         self._buckets[window] = Bucket(position)
         heappush(self._windows, window)
         if len(self._windows) > 2 * len(self._buckets) + STALE_WINDOWS_MAX:
@@ -273,13 +272,15 @@ class Deadlines:
             del self._due[key]
         bucket = self._buckets[window]
         bucket.count -= 1
+        records, record = self._records, RECORD_WORDS * position
         if not bucket.count:
             del self._buckets[window]
-            return
-        before = self._records.get(RECORD_WORDS * position + BEFORE)
-        self._join(before, self._records.get(RECORD_WORDS * position + AFTER))
-        if bucket.last == position:
-            bucket.last = before
+        elif bucket.first == position:
+            bucket.first = records.get(record + AFTER)
+        elif bucket.last == position:
+            bucket.last = records.get(record + BEFORE)
+        else:
+            self._join(records.get(record + BEFORE), records.get(record + AFTER))
 
     def _clear(self, key: bytes, position: int) -> bool:
         deadline_ms = self.at(position)
@@ -297,13 +298,14 @@ class Deadlines:
         self._write(source, -1)
         self._write(target, deadline_ms)
         bucket = self._buckets[deadline_ms >> WINDOW_BITS]
-        if bucket.count == 1:
-            self._join(target, target)
+        if bucket.first == source:
+            bucket.first = target
         else:
             self._join(self._records.get(RECORD_WORDS * source + BEFORE), target)
-            self._join(target, self._records.get(RECORD_WORDS * source + AFTER))
         if bucket.last == source:
             bucket.last = target
+        else:
+            self._join(target, self._records.get(RECORD_WORDS * source + AFTER))
 
     def _write(self, position: int, deadline_ms: int) -> None:
         records, record = self._records, RECORD_WORDS * position

@@ -27,8 +27,9 @@ def is_disk_full(error: OSError) -> bool:
 
 def fill_with_zeros(file: File, size: int) -> None:
     """Write `size` zero bytes, so that later writes need no allocation or metadata update."""
+    zeros = bytes(min(ZERO_BYTES_PER_STEP, size))
     for offset in range(0, size, ZERO_BYTES_PER_STEP):
-        file.write_at(offset, bytes(min(ZERO_BYTES_PER_STEP, size - offset)))
+        file.write_at(offset, zeros[: size - offset])
 
 
 class Spares:

@@ -341,7 +341,7 @@ class Connection(Dispatcher):
 
     def reply_all(self, replies: list[Reply]) -> None:
         """Append the replies to a run of commands. The most common types are encoded inline."""
-        out = self.replies
+        out: list[Any] = self.replies
         for reply in replies:
             if self.muted or self.mute_next:
                 self.reply(reply)
@@ -351,6 +351,8 @@ class Connection(Dispatcher):
                 out.append(CRLF)
             elif reply is OK:
                 out.append(OK_RESP)
+            elif reply is None or type(reply) is int:
+                encode_into(reply, self.resp, out)
             else:
                 self.reply(reply)
 
