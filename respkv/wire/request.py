@@ -84,6 +84,15 @@ class RequestParser:
             self._parse_buffer(runs)
         return runs
 
+    def feed_logged(self, payload: bytes) -> list[Run]:
+        """Like `feed`, for a log entry's whole payload, which an older version may have written."""
+        runs = self.feed(payload)
+        if self.error is not None:
+            lenient: list[Run] = []
+            if parse_by_scanning(payload, lenient, is_lenient=True) == len(payload):
+                self.error, runs = None, lenient
+        return runs
+
     def _reset(self) -> None:
         self.held = False
         self._rest.clear()

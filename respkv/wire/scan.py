@@ -28,8 +28,12 @@ def intern_name(name: bytes) -> None:
     _names[slot] = _names[slot] or name
 
 
-def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
-    """Parse commands up to the first incomplete or unusual one; return the bytes consumed."""
+def parse_by_scanning(data: bytes, runs: list[Run], is_lenient: bool = False) -> int:
+    """Parse commands up to the first incomplete or unusual one; return the bytes consumed.
+
+    With `is_lenient`, any byte from "0" up may start a length, so that "$:" means 10. Compiled
+    builds before 0.3.0 accepted such requests, and logged them.
+    """
     start: i64 = 0
     run_start: i64 = 0
     end: i64 = len(data)
@@ -38,12 +42,12 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     count = 0
     try:
         while start < end and data[start] == 0x2A:  # "*"
-            missing, at = _read_length(data, start + 1)
+            missing, at = _read_length(data, start + 1, is_lenient)
             if missing <= 0:
                 break
             argv: Argv = []
             while missing and data[at] == 0x24:  # "$"
-                length, at = _read_length(data, at + 1)
+                length, at = _read_length(data, at + 1, is_lenient)
                 if length < 0:
                     break
                 stop = at + length
@@ -78,11 +82,11 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     return start
 
 
-def _read_length(data: bytes, at: "i64") -> "tuple[i64, i64]":
+def _read_length(data: bytes, at: "i64", is_lenient: bool) -> "tuple[i64, i64]":
     """Return the number on the line at `at`, or -1 if it is unusual, and the next line's offset."""
     length: i64 = data[at]
     length -= 0x30
-    if not 0 <= length <= 9:
+    if length < 0 or (length > 9 and not is_lenient):
         return -1, at
     while length < LENGTH_MAX:
         at += 1

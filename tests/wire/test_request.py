@@ -116,6 +116,15 @@ def test_scanning_gives_up_on_a_length_that_starts_with_no_digit() -> None:
         assert parse_by_scanning(data, []) == 0
 
 
+def test_a_malformed_length_that_an_older_version_logged_still_parses() -> None:
+    payload = b"*2\r\n$4\r\nINCR\r\n$:\r\n0123456789\r\n"
+    parser = RequestParser()
+    assert parser.feed_logged(payload) == [([[b"INCR", b"0123456789"]], payload)]
+    assert parser.error is None
+    parser.feed_logged(payload + b"*1\r\n$?")
+    assert parser.error is not None
+
+
 def test_scanning_gives_up_on_numbers_that_no_chunk_can_hold() -> None:
     for data in (
         b"*%d\r\n" % scan.LENGTH_MAX,

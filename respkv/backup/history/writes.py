@@ -104,7 +104,7 @@ def commands_in(entry: Entry) -> list[Argv]:
     if entry.kind not in (COMMANDS, FORWARDED):
         return []
     payload = commands_of(entry)
-    return [argv for argvs, _ in RequestParser(len(payload)).feed(payload) for argv in argvs]
+    return [argv for argvs, _ in RequestParser(len(payload)).feed_logged(payload) for argv in argvs]
 
 
 def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:

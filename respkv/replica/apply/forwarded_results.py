@@ -102,7 +102,7 @@ def read_items(payload: bytes, batch: Batch) -> None:
     transaction: Transaction | None = None
     principal = NODE
     is_tracking = False
-    for argvs, _ in parser.feed(payload):
+    for argvs, _ in parser.feed_logged(payload):
         for argv in argvs:
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):

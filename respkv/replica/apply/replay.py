@@ -46,7 +46,7 @@ def apply_entry(keyspace: Keyspace, entry: Entry, marks: ScriptMarks | None = No
 def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks | None) -> None:
     # The current request size limit does not apply: the entry may predate a lower limit.
     parser = RequestParser(len(payload))
-    all_runs = parser.feed(payload)
+    all_runs = parser.feed_logged(payload)
     if parser.error is not None or parser.buffered_bytes:
         raise InvariantViolation(f"an entry's payload is not RESP: {payload[:64]!r}")
     runs = iter(all_runs)

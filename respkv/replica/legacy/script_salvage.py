@@ -57,7 +57,7 @@ def find_script(
             continue
         for entry in partitions[found.partition].entries:
             if (entry.term, entry.index) == (found.term, found.index):
-                runs = RequestParser().feed(entry.payload)
+                runs = RequestParser().feed_logged(entry.payload)
                 commands = [argv for argvs, _ in runs for argv in argvs]
                 if found.number < len(commands) and _is_script(commands[found.number]):
                     return ScriptLoss(mark, found, entry, commands)
