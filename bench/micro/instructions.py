@@ -4,7 +4,8 @@ python -m bench.micro.instructions OLD/bin/respkv NEW/bin/respkv [--applications
 
 These counts vary much less than rates do on a shared machine, but omit the kernel and cache misses.
 The server is stopped while the clients send, so that every turn has the same requests. With several
-nodes, timers dominate the counts: use `bench.micro.alternating`.
+nodes, timers dominate the counts: use `bench.micro.alternating`. On an overloaded machine, timers
+and the slow log add up to a quarter.
 """
 
 import argparse

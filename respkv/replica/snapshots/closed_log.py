@@ -6,8 +6,9 @@ only at its end, and the builder holds one partition at a time.
 """
 
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
+from zlib import crc32
 
 from respkv.entry import VOID, Entry
 from respkv.log.batch_reader import SegmentFile
@@ -20,6 +21,7 @@ INDEX_BYTES_PER_ENTRY: Final = 8
 BATCHES_PER_STEP: Final = 4_096
 GROUP_BYTES: Final = 64 << 10
 GAP_BYTES_MAX: Final = 4 << 10  # copying this much costs about as much as a system call
+FAST_CRC_BYTES_MIN: Final = 1 << 10  # below this, zlib's cheaper call wins
 _RECORDS_AT: Final[int] = BATCH_HEADER.size
 
 
@@ -39,7 +41,8 @@ class _Group:
         """Add the next entry's record, which is at `offset` of the segment."""
         self._offsets.append(offset)
         self._sizes.append(len(record))
-        self._checksum = fast_crc32()(record, self._checksum)
+        extend: Callable[..., int] = crc32 if len(record) < FAST_CRC_BYTES_MIN else fast_crc32()
+        self._checksum = extend(record, self._checksum)
         self.size += len(record)
         self.last_index += 1
 
