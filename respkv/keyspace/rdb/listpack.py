@@ -135,8 +135,10 @@ class ListpackWriter:
             if number != NOT_INTEGER:
                 self.add_integer(number)
                 return
-        at = self._begin_element(length)
-        packed = self._packed
+        packed, at = self._packed, self._size
+        if at + length + _ELEMENT_BYTES_MAX > self._capacity:
+            self._grow(length)
+        self._count += 1
         element = at
         if length < 64:
             packed[at] = 0x80 | length
@@ -160,12 +162,17 @@ class ListpackWriter:
 
     def add_integer(self, number: "i64") -> None:
         """Append a 64-bit integer."""
-        at = self._begin_element(0)
-        packed = self._packed
-        size: i64 = 1
+        packed, at = self._packed, self._size
+        if at + _ELEMENT_BYTES_MAX > self._capacity:
+            self._grow(0)
+        self._count += 1
         if 0 <= number < 128:
             packed[at] = number
-        elif -4_096 <= number < 4_096:
+            packed[at + 1] = 1
+            self._size = at + 2
+            return
+        size: i64 = 1
+        if -4_096 <= number < 4_096:
             packed[at] = 0xC0 | number >> 8 & 0x1F
             packed[at + 1] = number & 0xFF
             size = 2
@@ -182,13 +189,10 @@ class ListpackWriter:
         packed[at + size] = size
         self._size = at + size + 1
 
-    def _begin_element(self, length: "i64") -> "i64":
-        """Count an element, make room for it, and return its offset."""
-        self._count += 1
-        if self._size + length + _ELEMENT_BYTES_MAX > self._capacity:
-            self._packed += bytes(int(length + _GROWTH_BYTES))
-            self._capacity += length + _GROWTH_BYTES
-        return self._size
+    def _grow(self, length: "i64") -> None:
+        """Make room, in place, for an element of this length and some more."""
+        self._packed += bytes(int(length + _GROWTH_BYTES))
+        self._capacity += length + _GROWTH_BYTES
 
     def finish(self) -> bytes:
         """Return the listpack."""

@@ -251,6 +251,10 @@ class _Transcoder:
         return fields
 
     def _sum_with(self, base: "i64") -> "i64":
+        difference: i64 = self._packed[self._at]
+        if difference < 0x80:
+            self._at += 2
+            return base + difference
         difference = self._integer()
         if not -base <= difference < _NATIVE_END:
             raise ValueError
