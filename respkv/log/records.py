@@ -1,8 +1,6 @@
 """The WAL's on-disk format: segment headers, batches and records, little-endian (see DESIGN.md)."""
 
 import struct
-from collections.abc import Callable
-from functools import cache
 from typing import Final
 from zlib import crc32
 
@@ -179,15 +177,6 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
     if magic != SEGMENT_MAGIC or checksum != crc32(data[: SEGMENT_HEADER.size - 4]):
         return None
     return SegmentHeader(number, salt, size, first_lsn)
-
-
-@cache
-def fast_crc32() -> Callable[..., int]:
-    """Return `zlib.crc32` in a faster implementation, which is slow to load."""
-    from anycrc import Model
-
-    calculate: Callable[..., int] = Model("CRC32").calc
-    return calculate
 
 
 def pack_batch(

@@ -6,7 +6,7 @@ only at its end, and the builder holds one partition at a time.
 """
 
 from array import array
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Final
 from zlib import crc32
 
@@ -14,14 +14,13 @@ from respkv.entry import VOID, Entry
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
-from respkv.log.records import BATCH_HEADER, entries_of, entry_spans, fast_crc32
+from respkv.log.records import BATCH_HEADER, entries_of, entry_spans
 from respkv.log.segment import closed_batches
 
 INDEX_BYTES_PER_ENTRY: Final = 8
 BATCHES_PER_STEP: Final = 4_096
 GROUP_BYTES: Final = 64 << 10
 GAP_BYTES_MAX: Final = 4 << 10  # copying this much costs about as much as a system call
-FAST_CRC_BYTES_MIN: Final = 1 << 10  # below this, zlib's cheaper call wins
 _RECORDS_AT: Final[int] = BATCH_HEADER.size
 
 
@@ -41,8 +40,7 @@ class _Group:
         """Add the next entry's record, which is at `offset` of the segment."""
         self._offsets.append(offset)
         self._sizes.append(len(record))
-        extend: Callable[..., int] = crc32 if len(record) < FAST_CRC_BYTES_MIN else fast_crc32()
-        self._checksum = extend(record, self._checksum)
+        self._checksum = crc32(record, self._checksum)
         self.size += len(record)
         self.last_index += 1
 
@@ -53,7 +51,7 @@ class _Group:
             LogDamaged: the records have changed since the scan, or the segment was recycled.
         """
         records = self._read_records()
-        if fast_crc32()(records) != self._checksum:
+        if crc32(records) != self._checksum:
             raise LogDamaged(
                 self.segment.path,
                 self._offsets[0],
