@@ -104,8 +104,9 @@ def _describe(fields: Fields) -> str:
 
 
 def _ping(options: _Options) -> tuple[bool, str]:
+    """Return whether the server has loaded its data, and its reply to PING."""
     reply = _call(options, "PING")
-    return reply == "PONG", reply
+    return reply == "PONG" or reply.startswith("BUSY "), reply
 
 
 def _ready(options: _Options) -> tuple[bool, str]:
@@ -127,8 +128,6 @@ def _health(options: _Options) -> tuple[bool, str]:
     is_loaded, reply = _ping(options)
     if reply.startswith("NOAUTH ") and options.check != "--ready":
         return True, f"alive, but its state is unknown because it requires a password: {reply}"
-    if reply.startswith("BUSY ") and options.check != "--ready":
-        return True, f"alive, but running a long script: {reply}"
     if not (is_loaded or reply.startswith("LOADING ")):
         return False, reply
     fields, refusal = _info(options)
@@ -139,6 +138,8 @@ def _health(options: _Options) -> tuple[bool, str]:
         passes = is_loaded or options.check == "--live" or fields.get("not_ready") == "replaying"
     if not (is_loaded or passes):
         return False, reply
+    if passes and reply.startswith("BUSY "):
+        return True, f"alive, but running a long script: {reply}"
     return passes, _describe(fields) if fields else f"alive, but INFO failed: {refusal}"
 
 

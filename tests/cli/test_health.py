@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -203,3 +204,20 @@ def test_wait_ready_works_for_a_user_who_may_only_ping(tmp_path: Path) -> None:
         assert tool(server, "wait-ready --user probe --password word").returncode == 0
         result = tool(server, "healthcheck --ready --user probe --password word")
         assert (result.returncode, "NOPERM" in result.stderr) == (1, True)
+
+
+def test_every_probe_passes_while_a_script_is_busy(tmp_path: Path) -> None:
+    with (
+        ServerProcess(tmp_path / "data", "--busy-reply-threshold", "10") as node,
+        HttpServer(node.port) as http,
+        socket.create_connection(("127.0.0.1", node.port)) as runner,
+    ):
+        runner.sendall(b'EVAL "while true do end" 0\r\n')
+        wait_until(lambda: node.ask(b"PING").startswith(b"-BUSY "))
+        for path in ("/health/live", "/health/ready"):
+            assert http.ask(path)[0] == 200
+        for probe in ("healthcheck", "healthcheck --live", "healthcheck --ready", "ping"):
+            result = tool(node, probe)
+            assert (result.returncode, "BUSY" in result.stdout) == (0, True), probe
+        assert tool(node, "wait-ready --timeout 5").returncode == 0
+        assert node.ask(b"SCRIPT KILL") == b"+OK\r\n"
