@@ -29,7 +29,7 @@ _PARAMETER: Final = {
     "name": "Idempotency-Key",
     "in": "header",
     "description": "Up to 255 unique bytes, such as a UUID. A repeat gets the first response",
-    "schema": {"type": "string"},
+    "schema": {"type": "string", "minLength": 1},
 }
 
 
@@ -103,7 +103,7 @@ def with_header(document: dict[str, Any]) -> dict[str, Any]:
 def _may_write(method: str, path: str) -> bool:
     if path.lower().startswith((*STREAM_PATHS, "/session", "/browse")):
         return False
-    return method not in ("GET", "HEAD", "OPTIONS") or path.startswith("/upstash/")
+    return method in ("POST", "PUT", "PATCH", "DELETE") or path.startswith("/upstash/")
 
 
 async def _fingerprint(request: Request) -> bytes:
