@@ -9,6 +9,7 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 from starlette.requests import Request
 from starlette.responses import Response
+from starlette.routing import Match
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from respkv.http.backend.client import Nodes
@@ -46,7 +47,7 @@ class Idempotency:
             Problem: the key is invalid, has expired, or belongs to another request.
         """
         keys = [value for name, value in scope.get("headers", ()) if name == b"idempotency-key"]
-        if not (keys and "user" in scope and _may_write(scope["method"], scope["path"])):
+        if not (keys and _is_writing_route(scope)):
             await self._app(scope, receive, send)
             return
         key = keys[0].strip(b'" \t')
@@ -98,6 +99,13 @@ def with_header(document: dict[str, Any]) -> dict[str, Any]:
                 operation["parameters"] = [*operation.get("parameters", ()), _PARAMETER]
                 operation["responses"] |= _RESPONSES
     return document
+
+
+def _is_writing_route(scope: Scope) -> bool:
+    if "user" not in scope or not _may_write(scope["method"], scope["path"]):
+        return False
+    routed = {**scope, "method": scope["method"].replace("HEAD", "GET")}
+    return any(route.matches(routed)[0] is Match.FULL for route in scope["app"].router.routes)
 
 
 def _may_write(method: str, path: str) -> bool:
