@@ -1,6 +1,7 @@
 """Shared pytest setup, and real server processes that use free ports and are always stopped."""
 
 import contextlib
+import gc
 import os
 import signal
 import socket
@@ -27,6 +28,12 @@ settings.register_profile("fixed", settings.get_profile("search"), derandomize=T
 settings.load_profile("fixed")
 # Without bytecode a server takes four times as long to start, and tests start hundreds.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+gc.set_threshold(50_000)  # the default collects constantly while thousands of tests are imported
+
+
+def pytest_collection_finish() -> None:
+    """Exempt the modules and the collected tests from garbage collection."""
+    gc.freeze()
 
 
 def pytest_xdist_auto_num_workers() -> int:
