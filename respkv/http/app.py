@@ -26,6 +26,7 @@ from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.security import AccessGuard
 from respkv.http.middleware.semantics import HeadAndPreconditions, has_route
+from respkv.http.middleware.shutdown import Shutdown
 from respkv.http.overview.collector import Collector
 from respkv.http.prefix import PrefixedLocation
 from respkv.http.problems import Problem, refused, response_to
@@ -69,8 +70,8 @@ def create_app(
     async def lifespan(app: FastAPI) -> AsyncIterator[None]:
         monitor = app.state.monitor = Monitor(host, port, credentials, tls)
         topology = Topology(monitor)
-        app.state.users = Users(topology, credentials)
         app.state.sessions = Sessions()
+        app.state.users = Users(topology, credentials, app.state.sessions)
         app.state.upstash_scripts = UpstashScripts()
         app.state.collector = Collector(monitor, is_dev=bool(dev_control))
         app.state.collector.start()
@@ -115,6 +116,7 @@ def create_app(
     app.add_middleware(PrefixedLocation)
     app.add_middleware(AccessGuard, protected=protected)
     app.add_middleware(Limits)
+    app.add_middleware(Shutdown)
     describe = app.openapi
     app.openapi = cache(lambda: with_header(describe()))  # type: ignore[method-assign]
     return app

@@ -100,13 +100,14 @@ def unavailable(reason: str) -> Problem:
     return Problem(503, f"{reason}. Nothing was changed; try again", {"Retry-After": "1"})
 
 
-def unknown_outcome() -> Problem:
+def unknown_outcome(
+    cause: str = "The connection to the node was lost after the command was sent",
+) -> Problem:
     """Return a 504: the write may or may not have been applied."""
     return Problem(
         504,
-        "The connection to the node was lost after the command was sent. It may or may not have "
-        "been applied: if the request had an Idempotency-Key, send it again; otherwise read the "
-        "key first",
+        f"{cause}. It may or may not have been applied: if the request had an Idempotency-Key, "
+        "send it again; otherwise read the key first",
     )
 
 

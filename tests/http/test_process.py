@@ -95,3 +95,15 @@ def test_respkv_http_follows_its_password_file(tmp_path, monkeypatch):
         path.write_text("new")
         wait_until(lambda: status_at(server.port, password="old") == 401)
         assert status_at(server.port, password="new") == 200
+
+
+def test_sigterm_completes_the_responses_of_running_requests(capfd):
+    with HttpServer(listening_port()) as server, server.client() as client:  # there is no node
+        write = http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)
+        with contextlib.closing(write):
+            write.request("PUT", "/kv/a", headers={"Content-Length": "1"})  # the body never comes
+            with client.stream("GET", "/events") as stream:
+                server.process.terminate()
+                stream.read()
+            assert write.getresponse().status == 504
+    assert "Traceback" not in capfd.readouterr().err

@@ -30,6 +30,7 @@ class Monitor:
         self.port = port
         self.tls = tls  # None: plain TCP
         self.reachable: list[Address] = []  # the members that answered the collector's last poll
+        self.has_used_other_user = False  # so it may know more than `default` may see
         self._credentials = credentials
         self._without_login = Pool(None, tls)
         self._own = Pool(None, tls)
@@ -40,6 +41,7 @@ class Monitor:
         """Use a caller's connections from now on, where the process's own login is refused."""
         others = [each for each in self._borrowed if each is not pool]
         self._borrowed = [pool, *others][:BORROWED_MAX]
+        self._denied = {key: value for key, value in self._denied.items() if key[0] is not pool}
 
     async def ask(self, address: Address, *argv: Word, also: Pool | None = None) -> Any:
         """Run a read-only command with the first login that may, trying `also` last.
@@ -55,7 +57,7 @@ class Monitor:
                 reason = self._denied[key][1]
                 continue
             try:
-                return await pool.call(address, *argv)
+                reply = await pool.call(address, *argv)
             except Unauthorized:
                 reason = "NOPERM the node rejected the password that `respkv http` uses"
                 self._borrowed = [each for each in self._borrowed if each is not pool]
@@ -63,6 +65,10 @@ class Monitor:
                 if not is_denial(error):
                     raise
                 reason = str(error)
+            else:
+                if pool.login is not None and pool.login.user != DEFAULT_USER:
+                    self.has_used_other_user = True
+                return reply
             self._denied[key] = (now + DENIED_SECONDS, reason)
         raise ResponseError(reason)
 

@@ -2,12 +2,13 @@
 
 import secrets
 import time
+from collections import Counter
 from typing import Final
 
 from respkv.http.backend.connection import Login
 
 SESSION_SECONDS: Final = 12 * 3600
-SESSIONS_MAX: Final = 10_000  # beyond it, the oldest one ends
+SESSIONS_MAX: Final = 10_000  # beyond it, the user who has the most loses the oldest
 
 
 class Sessions:
@@ -19,7 +20,9 @@ class Sessions:
     def begin(self, login: Login) -> str:
         """Return the token of a new session."""
         if len(self._logins) >= SESSIONS_MAX:
-            self.end(next(iter(self._logins)))
+            users = {token: each.user for token, (each, _) in self._logins.items()}
+            busiest = Counter(users.values()).most_common(1)[0][0]
+            self.end(next(token for token, user in users.items() if user == busiest))
         token = secrets.token_urlsafe(32)
         self._logins[token] = (login, time.monotonic() + SESSION_SECONDS)
         return token
@@ -32,3 +35,7 @@ class Sessions:
     def end(self, token: str) -> None:
         """End a session, if it exists."""
         self._logins.pop(token, None)
+
+    def end_all(self, login: Login) -> None:
+        """End the sessions of a login."""
+        self._logins = {token: each for token, each in self._logins.items() if each[0] != login}

@@ -12,8 +12,10 @@ from typing import Any, Final, NamedTuple
 
 from redis.exceptions import ResponseError
 
+from respkv.cluster.info_parser import parse_info
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.connection import ANONYMOUS, DEFAULT_USER, Login, Word
+from respkv.http.backend.sessions import Sessions
 from respkv.http.backend.topology import Topology
 from respkv.http.credentials import Credentials
 from respkv.http.problems import Problem, Unauthorized, is_denial, unavailable
@@ -21,6 +23,7 @@ from respkv.http.problems import Problem, Unauthorized, is_denial, unavailable
 LOGINS_MAX: Final = 1_000  # that keep connections open
 FIRST_CHECK_SECONDS: Final = 5.0
 RECHECK_SECONDS: Final = 1.0  # if there is a verdict to fall back on
+SWEEP_SECONDS: Final = 1.0  # between two searches for logins that have ended
 
 
 class Claim(NamedTuple):
@@ -34,11 +37,13 @@ class Claim(NamedTuple):
 class Users:
     """The clients of the logins that the nodes have accepted."""
 
-    def __init__(self, topology: Topology, credentials: Credentials) -> None:
+    def __init__(self, topology: Topology, credentials: Credentials, sessions: Sessions) -> None:
         self._topology = topology
         self._credentials = credentials
         self._clients: OrderedDict[Login, Nodes] = OrderedDict()  # least recently used first
         self._is_open = True  # `default` needed no password when a node last said so
+        self._sessions = sessions
+        self._sweeping = asyncio.create_task(self._sweep())
 
     async def is_unprotected(self) -> bool:
         """Return whether requests need no password."""
@@ -67,13 +72,18 @@ class Users:
             raise Unauthorized()
         return found
 
-    async def require(self, nodes: Nodes, rule: str, *argv: Word) -> None:
+    async def require(self, nodes: Nodes, rule: str, *argv: Word) -> Any:
         """Check that a user has the ACL `rule`, by running a harmless command that needs it.
+
+        Returns its reply, or None if no node answers.
 
         Raises:
             Problem: the login has ended (401), the rule is missing (403), or nobody knows (503).
         """
-        verdict = nodes.permitted.get(rule, True if nodes.login.user == DEFAULT_USER else None)
+        reply, verdict = None, nodes.permitted.get(rule)
+        is_default = nodes.login.user == DEFAULT_USER
+        if verdict is None and is_default and not self._topology.monitor.has_used_other_user:
+            verdict = True  # all that the process knows, it has read as this user
         try:
             (reply,) = await self._ask(nodes, [argv], verdict is not None)
             verdict = not (isinstance(reply, ResponseError) and is_denial(reply))
@@ -85,12 +95,42 @@ class Users:
             if verdict is None:
                 raise unavailable("No node is reachable to check the user's permissions") from None
         if not verdict:
-            raise Problem(403, f"NOPERM this route needs the ACL rule {rule}, which the user lacks")
+            raise _missing(rule)
+        return reply
+
+    async def require_overview(self, nodes: Nodes) -> None:
+        """Check that a user could collect the overview itself; raises as `require` does."""
+        info = await self.require(nodes, "+info", "INFO", "respkv")
+        rule = "+cluster|nodes"
+        if not isinstance(info, bytes):
+            if nodes.permitted.get(rule) is False:
+                raise _missing(rule)
+        elif int(parse_info(info.decode(errors="replace")).get("nodes", 1)) > 1:
+            await self.require(nodes, rule, "RESPKV.CLUSTER", "NODES")
 
     def close(self) -> None:
         """Close all connections."""
+        self._sweeping.cancel()
         for nodes in self._clients.values():
             nodes.pool.close()
+
+    async def _sweep(self) -> None:
+        """Recheck logins whose connections have closed, or an outage would revive ended ones."""
+        while True:
+            await asyncio.sleep(SWEEP_SECONDS)
+            with contextlib.suppress(OSError):
+                for nodes in list(self._clients.values()):
+                    if not nodes.pool.is_connected:
+                        with contextlib.suppress(Unauthorized):
+                            await self._ask(nodes, [], has_verdict=True)
+
+    def _forget(self, nodes: Nodes) -> None:
+        """Drop a login that a node has rejected."""
+        if nodes.login in self._clients:
+            self._sessions.end_all(nodes.login)
+        if nodes.login == ANONYMOUS:
+            self._is_open = False
+        self._clients.pop(nodes.login, nodes).pool.close()
 
     async def _named(self, claim: Claim) -> Nodes | None:
         """Try the likely reading first, because each wrong one appears in ACL LOG."""
@@ -188,8 +228,12 @@ class Users:
                 async with asyncio.timeout(RECHECK_SECONDS if has_verdict else FIRST_CHECK_SECONDS):
                     return await nodes.pool.exchange(address, commands)
             except Unauthorized:
-                self._clients.pop(nodes.login, nodes).pool.close()
+                self._forget(nodes)
                 raise
             except OSError:
                 self._topology.avoid(address)
         raise ConnectionError("no node is reachable")
+
+
+def _missing(rule: str) -> Problem:
+    return Problem(403, f"NOPERM this route needs the ACL rule {rule}, which the user lacks")

@@ -19,7 +19,7 @@ SILENCE_SECONDS: Final = 20.0  # between two pieces of a body
 UPLOAD_SECONDS: Final = 600.0  # for a whole body
 
 DATA_PATHS: Final = ("/kv", "/command", "/upstash")
-STREAM_PATHS: Final = ("/events", "/upstash/subscribe/", "/upstash/psubscribe/")
+STREAM_PATHS: Final = ("/events", "/feed", "/upstash/subscribe/", "/upstash/psubscribe/")
 
 
 class Limits:

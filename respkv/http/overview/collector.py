@@ -122,7 +122,8 @@ class Collector:
 
     async def latest(self) -> Overview:
         """Return an overview that is at most one second old."""
-        if self._task is None or (self._task.done() and time.monotonic() >= self.due):
+        is_stale = self._is_denied or time.monotonic() >= self.due  # a caller may bring a login
+        if self._task is None or (self._task.done() and is_stale):
             self.due = time.monotonic() + PERIOD_SECONDS
             self._task = asyncio.create_task(self._collect())
         return await asyncio.shield(self._task)

@@ -52,7 +52,7 @@ def nodes_of(request: Request) -> Nodes:
 async def require_info(request: Request) -> None:
     """A dependency of the routes that show what the monitor has collected for all users."""
     nodes = nodes_of(request)
-    await request.app.state.users.require(nodes, "+info", "INFO", "cluster")
+    await request.app.state.users.require_overview(nodes)
     nodes.topology.monitor.borrow(nodes.pool)
 
 

@@ -166,6 +166,8 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
     """Close a client connection, given the node ID and the client ID."""
     for row in await _nodes_up(request):
         if row["id"] == node:
+            if not 0 < client < 1 << 63:
+                raise Problem(404, "No client has this ID; GET /diagnose/clients lists them")
             try:
                 closed = await nodes_of(request).ask_node(
                     row["host"], row["port"], "CLIENT", "KILL", "ID", client

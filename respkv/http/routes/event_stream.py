@@ -72,7 +72,10 @@ class EventStream(Response):
         while True:
             for _ in range(KEEP_ALIVE_RECHECKS):
                 await asyncio.sleep(RECHECK_SECONDS)
-                request.scope["user"] = await authenticate(request)
+                user = await authenticate(request)
+                if user.login.user != request.scope["user"].login.user:
+                    return  # an ended login can fall back to `default`
+                request.scope["user"] = user
                 if self._recheck is not None:
                     await self._recheck(request)
             await _write(send, b":\n\n")

@@ -35,7 +35,6 @@ async def metrics(request: Request) -> PlainTextResponse:
     info = await nodes.try_node(REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, "INFO", "all")
     page.add("gauge", "redis_up", int(info is not None), "Whether the node is reachable")
     if info is not None:
-        nodes.topology.monitor.borrow(nodes.pool)
         await _add_node(page, nodes, info.decode(errors="replace"))
     scrape, error = "redis_exporter_last_scrape", "" if info else "the node is unreachable"
     page.add("gauge", f"{scrape}_error", int(not info), "Whether this scrape failed", err=error)
