@@ -71,13 +71,17 @@ def test_rates_count_client_commands_but_not_polling(server: ServerProcess) -> N
         assert busy[-1]["nodes"][0]["calls_per_second"] == 0
 
 
-def test_many_subscribers_share_one_poll_per_second(server: ServerProcess) -> None:
+def test_many_subscribers_share_one_poll_per_second(tmp_path: Path) -> None:
     def calls(command: str) -> int:
         text = server.ask(b"INFO commandstats").decode()
         _, _, counted = text.partition(f"cmdstat_{command}:calls=")
         return int(counted.partition(",")[0] or 0)
 
-    with HttpServer(server.port) as http, contextlib.ExitStack() as listeners:
+    with (
+        ServerProcess(tmp_path / "data") as server,  # other HTTP processes poll the shared one
+        HttpServer(server.port) as http,
+        contextlib.ExitStack() as listeners,
+    ):
         streams = [listeners.enter_context(events_of(http)) for _ in range(10)]
         (first, *_) = [next(stream) for stream in streams]
         errors, polls_before = calls("cluster"), calls("info")

@@ -31,7 +31,8 @@ from tests.http.dashboard.browser import (
 from tests.http.nginx import Nginx
 
 PASSWORD = "secret"
-VIEWER_RULES = "~* +@read +info +slowlog|get +client|list"  # as in the manual
+# As in the manual.
+VIEWER_RULES = "~* +@read +info +slowlog|get +client|list +cluster|nodes +cluster|slots"
 LOOKS = {"light": ("light", 1280), "dark": ("dark", 1280), "phone": ("light", 390)}
 HEADLINES = {  # each state has one node fewer than the one before
     "healthy": "Healthy",
