@@ -92,6 +92,56 @@ def test_the_cut_over_continues_a_stopped_import_and_corrects_old_ttls(start, ta
         wait_until(lambda: source.data.info("blocked_clients") == "1")
 
 
+def test_a_ttl_is_kept_if_the_value_looks_like_an_option(start, target, tmp_path):
+    source = start(REDIS_6)
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+        source.data.run("SET a iframe EX 9000", "SET b IFEQ PX 9000000", "SET c EX EX 9000")
+        tool.wait_current(source.data)
+    assert min(target.run("TTL a", "TTL b", "TTL c")) > 8_000
+
+
+def test_a_late_geo_search_finds_a_key_that_has_expired_since(source, target, tmp_path):
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+    script = """
+        redis.call('GEOADD', 'places', 13, 38, 'home')
+        redis.call('PEXPIRE', 'places', 500)
+        redis.call('GEOSEARCHSTORE', 'a', 'places', 'FROMMEMBER', 'home', 'BYRADIUS', 1, 'km')
+        redis.call('GEORADIUS', 'places', 13, 38, 1, 'km', 'store', 'b')
+        redis.call('GEORADIUSBYMEMBER', 'places', 'home', 1, 'km', 'STOREDIST', 'c')
+    """
+    source.data.call("EVAL", script, "0")
+    wait_past(now_ms() + 500)
+    succeed("import", "--finish", "--no-compare", "--port", target.port)
+    assert target.run("EXISTS a b c", "EXISTS places") == [3, 0]
+
+
+def test_a_half_finished_cut_over_is_repeated_without_doubling(redis_programs, cluster, tmp_path):
+    with source_cluster(REDIS_7, tmp_path) as masters:
+        source = Deployment(*masters)
+        source.run("RPUSH b once")
+        with LiveImport(tmp_path, masters[0].url, cluster) as tool:
+            tool.wait_current(source)
+        # As if the cut-over had been killed after the two partitions of the first master
+        cluster.run("RESPKV.IMPORT END b finished", "RESPKV.IMPORT END c finished", key_at=2)
+        succeed("import", "--finish", "--no-compare", "--port", cluster.port)
+    assert cluster.run("LRANGE b 0 -1") == [[b"once"]]
+
+
+def test_the_cut_over_is_refused_while_sentinel_may_fail_over(source, start, target):
+    replica = start(REDIS_7, "--replicaof", "127.0.0.1", source.port)
+    wait_until(lambda: replica.data.info("master_link_status") == "up")
+    command = "import", source.url, "--finish", "--port", target.port
+    with source.data.connect() as sentinel:
+        sentinel.call("CLIENT", "SETNAME", "sentinel-02d46a3d-cmd")
+        assert f"replica-priority 0 on 127.0.0.1:{replica.port}," in fail(*command)
+        assert source.data.run("INCR count") == [1]
+        replica.data.call("CONFIG", "SET", "replica-priority", "0")
+        succeed(*command)
+    assert target.run("GET count") == [b"1"]
+
+
 def test_a_failed_cut_over_leaves_the_source_in_use(source, target, tmp_path):
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)

@@ -42,14 +42,27 @@ def geosearch(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-8, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
 def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
-    search = Search(lookup_zset(keyspace, argv[2]), argv)
+    search = _search_in(keyspace, argv[2], argv, True)
     search.target = argv[1]
     search.read_clauses(keyspace, 3, True)
     return search.run(keyspace)
 
 
+def _search_in(keyspace: Keyspace, key: bytes, argv: Argv, always_stores: bool) -> Search:
+    """Begin a search. During an import, one that stores finds an expired key, as all writes do."""
+    times_ms = keyspace.now_ms, keyspace.leader_ms
+    if keyspace.imports.positions and (
+        always_stores or any([word.upper() in (b"STORE", b"STOREDIST") for word in argv[5:]])
+    ):
+        keyspace.now_ms = keyspace.leader_ms = 0
+    try:
+        return Search(lookup_zset(keyspace, key), argv)
+    finally:
+        keyspace.now_ms, keyspace.leader_ms = times_ms
+
+
 def _around_point(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
-    search = Search(lookup_zset(keyspace, argv[1]), argv)
+    search = _search_in(keyspace, argv[1], argv, False)
     search.read_point(2)
     search.read_radius(4)
     search.read_options(6, may_store)
@@ -58,7 +71,7 @@ def _around_point(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
 
 def _around_member(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
     """Run GEORADIUSBYMEMBER, which does not validate the radius if the key is missing."""
-    search = Search(lookup_zset(keyspace, argv[1]), argv)
+    search = _search_in(keyspace, argv[1], argv, False)
     search.read_member(2)
     if search.zset is None:
         search.width = 0.0

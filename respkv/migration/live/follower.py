@@ -75,12 +75,16 @@ class Follower:
             link.synchronize("", NO_OFFSET)
             self._receive_snapshot(link, file)
 
-    def run(self) -> None:
+    def run(self, is_repeat: bool) -> None:
         """Follow the shard until `stop` is called.
+
+        `is_repeat`: the target holds an unfinished import. It may then have keys of this shard
+        without a position, because the partitions end an import one by one.
 
         Raises:
             BackupError, Refused: the import cannot continue, or has ended.
         """
+        self._may_have_keys = is_repeat
         try:
             self._follow_repeatedly()
         finally:

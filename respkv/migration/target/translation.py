@@ -133,9 +133,12 @@ def _rewritten(argv: Argv, time_ms: int) -> Argv:
     """Return the command with a deadline in place of a TTL, which Redis before 7.0 replicates."""
     name = argv[0]
     if name == b"SET":
-        for at in range(3, len(argv) - 1):
-            if argv[at].upper() in (b"EX", b"PX") and argv[at - 1][:2].upper() != b"IF":
-                argv[at : at + 2] = b"PXAT", _deadline(argv[at].upper(), argv[at + 1], time_ms)
+        at = 3
+        while at < len(argv) - 1:
+            option = argv[at].upper()
+            if option in (b"EX", b"PX"):
+                argv[at : at + 2] = b"PXAT", _deadline(option, argv[at + 1], time_ms)
+            at += 2 if option.startswith(b"IF") else 1  # a condition's operand may be "EX"
     elif name in (b"EXPIRE", b"PEXPIRE"):
         return [b"PEXPIREAT", argv[1], _deadline(name, argv[2], time_ms)]
     elif name in (b"SETEX", b"PSETEX"):
