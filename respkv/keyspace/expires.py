@@ -159,13 +159,13 @@ class Deadlines:
         found: list[bytes] = []
         if bucket is None:
             return found
-        position = bucket.last
+        position = bucket.first
         for _ in range(min(bucket.count, DUE_MAX)):
             if len(found) >= count:
                 break
-            position = self._records.get(RECORD_WORDS * position + AFTER)
             if self.at(position) < now_ms:
                 found.append(self._positions.keys[position])
+            position = self._records.get(RECORD_WORDS * position + AFTER)
         return found
 
     def buckets(self) -> int:

@@ -57,3 +57,14 @@ def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPat
     loaded = Keyspace.load(list(keyspace.dump()))
     assert loaded.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
     assert loaded.digest() == keyspace.digest()
+
+
+def test_just_expired_names_only_keys_of_the_current_window() -> None:
+    keyspace = Keyspace()
+    keyspace.set(b"permanent", b"v")
+    for key, deadline_ms in (b"a", 10), (b"later", 900), (b"b", 20), (b"deleted", 30):
+        keyspace.store(0, key, b"v", deadline_ms)
+    keyspace.delete(b"deleted")  # leaves a stale link at the end of the bucket
+    deadlines = keyspace.databases[0].deadlines
+    assert deadlines.just_expired(100, 10) == [b"a", b"b"]
+    assert deadlines.just_expired(100, 1) == [b"a"]
