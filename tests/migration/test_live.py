@@ -1,13 +1,18 @@
 """`respkv import` of running servers, the cut-over, and `respkv compare`."""
 
 import json
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from random import Random
 
 import pytest
 
+from respkv.admin.target import Target
 from respkv.backup.times import now_ms
 from respkv.keyspace.positions.imports import Imports
+from respkv.migration.live.follower import Follower
+from respkv.migration.server import server_at
+from respkv.migration.target import deployment
+from respkv.migration.target.batches import ImportEnded
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, run, succeed, wait_past
 from tests.harness.certificates import Authority
@@ -127,6 +132,17 @@ def test_a_half_finished_cut_over_is_repeated_without_doubling(redis_programs, c
         cluster.run("RESPKV.IMPORT END b finished", "RESPKV.IMPORT END c finished", key_at=2)
         succeed("import", "--finish", "--no-compare", "--port", cluster.port)
     assert cluster.run("LRANGE b 0 -1") == [[b"once"]]
+
+
+def test_a_follower_that_connects_after_the_cut_over_leaves_the_target_alone(source, target):
+    server, request = server_at(source.url, "", ""), deployment.Request(source.url, is_live=True)
+    with closing(deployment.Deployment(Target("127.0.0.1", target.port, ""), 60)) as own:
+        late = Follower(server, *server.shards(), own, request, lambda *_: late.stop())
+        succeed("import", source.url, "--finish", "--port", target.port)
+        target.run("SET switched 1")
+        with pytest.raises(ImportEnded, match="finished"):
+            late.run(is_repeat=True)
+    assert target.run("GET switched") == [b"1"]
 
 
 def test_the_cut_over_is_refused_while_sentinel_may_fail_over(source, start, target):

@@ -13,7 +13,13 @@ from respkv.migration.files.rdb import RdbFile
 from respkv.migration.inventory import Inventory
 from respkv.migration.live.link import Link
 from respkv.migration.server import Server, Shard
-from respkv.migration.target.batches import ROUND_BYTES, Batches, is_position_error, resharded
+from respkv.migration.target.batches import (
+    ROUND_BYTES,
+    Batches,
+    ImportEnded,
+    is_position_error,
+    resharded,
+)
 from respkv.migration.target.deployment import NO_OFFSET, Deployment, Position, Request
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_keys, write_libraries
@@ -130,6 +136,9 @@ class Follower:
         """Synchronize, and apply the stream for as long as the connection lasts."""
         batches = self._batches
         with closing(self._connect()) as link:
+            if self._may_have_keys and not batches.is_open and not self._deployment.positions():
+                # It has ended while this process waited for the source. Clients may have switched.
+                raise ImportEnded(self._deployment.state(0).outcome)
             positions = batches.open()
             self._may_have_keys |= any(
                 [each.writer not in ("", batches.writer) for each in positions]
