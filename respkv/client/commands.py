@@ -6,6 +6,7 @@ run COMMAND.
 
 from collections.abc import Sequence
 from enum import Enum, auto
+from itertools import takewhile
 from typing import Any, Final
 
 # Writes with keys
@@ -75,13 +76,21 @@ def kind_of(args: Sequence[Any], is_cluster: bool) -> Kind:
         name += "|" + _word(rest[0])
     if name in BLOCKING or name in _NODE_BOUND:
         return Kind.UNREPEATABLE
-    if name.startswith("XREAD") and "BLOCK" in map(_word, rest):
+    if name.startswith("XREAD") and _has_block_option(rest):
         return Kind.UNREPEATABLE
     if name in KEYLESS_WRITES:
         return Kind.UNREPEATABLE if is_cluster else Kind.WRITE
     if is_cluster and name.startswith(("EVAL", "FCALL")) and "0" in map(_word, rest[1:2]):
         return Kind.OTHER
     return Kind.WRITE if name in WRITES else Kind.READ if name in READS else Kind.OTHER
+
+
+def _has_block_option(arguments: list[Any]) -> bool:
+    words = [*map(_word, arguments), "STREAMS"]
+    if "GROUP" in words[: words.index("STREAMS")]:
+        at = words.index("GROUP")
+        del words[at : at + 3]  # the group and the consumer may have any name
+    return "BLOCK" in takewhile(lambda word: word != "STREAMS", words)
 
 
 def _word(argument: Any) -> str:

@@ -148,14 +148,15 @@ class Request:
             # Watches end with their connection, so a later attempt only asks what has happened.
             is_settling = self.is_watching and (self._failures or self._identity is not None)
             if self._writes or is_settling:
-                return *self._ticket(0), "DISCARD" if is_settling else "EXEC"
+                # A caller may queue MULTI and EXEC itself, several times in one pipeline.
+                step = self._step_of(name) if isinstance(name, Name) else 0
+                return *self._ticket(step), "DISCARD" if is_settling else "EXEC"
         elif isinstance(name, Name):
             if self._is_queueing:
                 self._writes |= name.kind is Kind.UNREPEATABLE  # nothing blocks in a transaction
+                self._writes |= name.upper().endswith("PUBLISH")
             elif name.kind is Kind.WRITE:
-                if name.step < 0:
-                    name.step = self._steps = self._steps + 1
-                return *self._ticket(name.step), *name.split(), *args[1:]
+                return *self._ticket(self._step_of(name)), *name.split(), *args[1:]
             elif name.kind is Kind.UNREPEATABLE:
                 self._is_repeatable = False
         return args
@@ -171,7 +172,7 @@ class Request:
 
     def pause_after(self, error: Exception) -> float | None:
         """Return the seconds to wait before another attempt, or None to give up."""
-        if self._is_expired and not self.is_in_doubt and self._steps <= 1:
+        if self._is_expired and self._is_repeatable and not self.is_in_doubt and self._steps <= 1:
             self._identity, self._is_expired = None, False  # its only write was never run
         elif isinstance(error, exceptions.WatchError):
             if self._failures or not self.is_in_doubt:
@@ -184,6 +185,11 @@ class Request:
             return None
         self._failures += 1
         return min(PAUSE_SECONDS_MAX, 0.005 * self._failures**2)
+
+    def _step_of(self, name: Name) -> int:
+        if name.step < 0:
+            name.step = self._steps = self._steps + 1
+        return name.step
 
     def _ticket(self, step: int) -> tuple[str, str, str]:
         self._identity = self._identity or self.retries.take_identity()

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.commands.streams.feed import recheck_waiting_readers
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
 from respkv.keyspace.cluster_wide.versioned import PUT
@@ -102,6 +103,8 @@ def users(keyspace: Keyspace, argv: Argv) -> str:
     """
     keyspace.users.change(int(argv[1]), argv[2], argv[3:])
     keyspace.command_stats.users_changed()
+    if keyspace.has_feed:
+        recheck_waiting_readers(keyspace)
     return OK
 
 

@@ -120,6 +120,13 @@ def test_its_name_is_an_ordinary_key_while_it_is_off(cluster):
     assert events(send(node, "AUTH u x; SELECT 3; XREAD STREAMS __feed__ 1")) == ["b"]
 
 
+def test_a_mistyped_call_discards_nothing(cluster):
+    node = cluster.leader()
+    assert "not a name" in send(node, f"{ON}; SET k v; RESPKV.FEED OFF k")
+    assert events(send(node, "XREAD STREAMS __feed__ 0")) == ["0 set k"]
+    assert "OFF <stream>" in str(send(node, "RESPKV.FEED HELP"))
+
+
 def check_permissions(run):
     """`run` sends lines on a new connection, and returns the last reply."""
     run(f"{ON} a: b:; XGROUP CREATE __feed__ g 0; SET b:secret v")
@@ -146,10 +153,24 @@ def test_a_reader_must_be_allowed_to_read_all_covered_keys(cluster, at_leader):
     check_permissions(lambda lines: send(node, lines))
 
 
+@pytest.mark.parametrize("at_leader", [True, False])
+def test_a_waiting_reader_loses_access_with_its_permission(cluster, at_leader):
+    node = cluster.leader() if at_leader else cluster.followers()[0]
+    send(node, f"{ON}; ACL SETUSER u on nopass +@all ~*")
+    line, revoked = "XREAD BLOCK 0 STREAMS __feed__ $", node.raw_client()
+    revoked.call("AUTH", "u", "x")
+    revoked.send(*line.split())
+    other = blocked(cluster, line)
+    send(cluster.leader(), "ACL SETUSER u resetkeys ~__feed__; SET secret v")
+    assert str(revoked.reply()).startswith("NOPERM")
+    assert events(other.reply()) == ["0 set secret"]
+
+
 def test_each_partition_has_its_own_stream():
     with SimulatedCluster("--cluster-partitions", "4") as cluster:
         names = cluster.nodes[0].call("RESPKV.FEED", "STREAMS")
         assert len(names) == 4
+        assert "not a name" in send(cluster.leader_of(b"__feed__"), ON)
         for name in names:
             cluster.at_leader(b"RESPKV.FEED", b"ON", name, b"10", key_at=2)
             cluster.at_leader(b"SET", name + b"key", b"v")

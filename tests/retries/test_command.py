@@ -166,3 +166,16 @@ def test_replicas_store_the_same_reply_to_every_command(
     node.pipeline(*calls.setup())
     wrapped = [[b"RESPKV.ONCE", b"c", b"1.%d" % at, *calls.generate_any()] for at in range(600)]
     assert repr(node.pipeline(*wrapped)) == repr(other.pipeline(*wrapped))
+
+
+def test_block_is_refused_as_an_option_but_not_as_a_name(
+    cluster: SimulatedReplicatedCluster,
+) -> None:
+    node, read = cluster.leader(), "GROUP streams block STREAMS block >"
+    send(node, "XGROUP CREATE block streams 0 MKSTREAM")
+    assert send(node, f"ONCE XREADGROUP BLOCK 0 {read}") == "ERR"
+    send(node, "XGROUP CREATE s g 0 MKSTREAM; ONCE XREADGROUP BLOCK 0 GROUP g c STREAMS s >")
+    assert send(node, "XADD s 1 a b; XPENDING s g")[0] == 0
+    send(node, "XADD block 1 a b")
+    for _ in range(2):
+        assert send(node, f"ONCE XREADGROUP {read}") == [[b"block", [[b"1-0", [b"a", b"b"]]]]]

@@ -61,6 +61,9 @@ def test_commands_scripts_and_pipelines_count_once(lossy: Setup) -> None:
     assert wait(client.incr("n")) == 1
     proxy.lose(b"XGROUP")
     assert wait(client.xgroup_create("s", "g", mkstream=True)) is True
+    entry_id = wait(client.xadd("s", {"a": "b"}))
+    proxy.lose(b"XREADGROUP")
+    assert entry_id in str(wait(client.xreadgroup("g", "block", {"s": ">"})))
     script = client.register_script(f"return redis.call('INCR', KEYS[1]) -- {proxy.port}")
     for expected in (2, 3):  # at first, the server lacks the script
         proxy.lose(b"EVALSHA")
@@ -104,6 +107,34 @@ def test_a_blocking_command_is_not_repeated_and_a_slow_clock_catches_up() -> Non
             with pytest.raises(redis.ConnectionError):
                 client.blpop("l")
             assert client.lrange("l", 0, -1) == [b"b"]
+
+
+def test_unusual_pipelines_count_once() -> None:
+    with respkv.Server() as server, LossyProxy() as proxy:
+        proxy.target = server.port
+        with (
+            respkv.connect(f"redis://127.0.0.1:{proxy.port}") as client,
+            server.client().pubsub() as subscriber,
+        ):
+            subscriber.subscribe("news")
+            messages = subscriber.listen()
+            next(messages)
+            proxy.lose(b"EXEC")
+            client.pipeline().publish("news", "first").execute()
+            client.publish("news", "second")
+            assert [next(messages)["data"] for _ in range(2)] == [b"first", b"second"]
+
+            pipeline = client.pipeline(transaction=False)
+            for line in ("MULTI", "RPUSH l a", "EXEC") * 2:
+                pipeline.execute_command(*line.split())
+            proxy.lose(b"EXEC")
+            assert pipeline.execute()[2::3] == [[1], [2]]
+
+        horizon = (1 << 52).to_bytes(8, "little")  # the next client's clock is behind it
+        server.client().execute_command("RESPKV.IMPORT", "FORGET", "k", b"RH" + horizon)
+        with pytest.raises(redis.ResponseError, match="ONCEEXPIRED"):
+            server.connect().pipeline(transaction=False).blpop("l").incr("n").execute()
+        assert server.client().llen("l") == 1
 
 
 def test_the_client_knows_every_data_command() -> None:

@@ -94,14 +94,25 @@ def may_wait(called: Command, argv: Argv) -> bool:
     """Return whether a call may block: any blocking write command, or XREAD with BLOCK."""
     if not called.flags & BLOCKING:
         return False
-    return called.flags & WRITE != 0 or any([word.upper() == b"BLOCK" for word in argv[1:]])
+    return called.flags & WRITE != 0 or has_block_option(argv)
 
 
 def is_blocking(called: Command, argv: Argv) -> bool:
     """Return whether a call asks to block. Unlike in `may_wait`, XREADGROUP needs BLOCK too."""
     if called.name == b"XREADGROUP":
-        return any([word.upper() == b"BLOCK" for word in argv[4:]])
+        return has_block_option(argv)
     return may_wait(called, argv)
+
+
+def has_block_option(argv: Argv) -> bool:
+    """Return whether XREAD or XREADGROUP has BLOCK as an option, rather than as a name."""
+    at = 1
+    while at < len(argv):
+        option = argv[at].upper()
+        if option in (b"BLOCK", b"STREAMS"):
+            return option == b"BLOCK"
+        at += 3 if option == b"GROUP" else 1
+    return False
 
 
 def parse_timeout(raw: bytes) -> int:

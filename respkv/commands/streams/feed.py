@@ -24,7 +24,7 @@ from respkv.commands.table import (
     command,
     container,
 )
-from respkv.errors import CommandError
+from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS
 from respkv.keyspace.types.feed import FEED_NAME
@@ -54,10 +54,33 @@ def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], Handl
 @command(name="RESPKV.FEED|STREAMS", arity=2, flags=_FLAGS | READONLY, group="server")
 def streams(keyspace: Keyspace, argv: Argv) -> Reply:
     """STREAMS: return the stream's name for each partition, whether the feed is on or not."""
-    width = keyspace.limits.slots_per_partition
-    if not width:
+    return _names(keyspace.limits.slots_per_partition)
+
+
+def _names(slots_per_partition: int) -> list[bytes]:
+    if not slots_per_partition:
         return [FEED_NAME]
-    return [b"%b:{%b}" % (FEED_NAME, tag_of(slot)) for slot in range(0, SLOTS, width)]
+    return [b"%b:{%b}" % (FEED_NAME, tag_of(slot)) for slot in range(0, SLOTS, slots_per_partition)]
+
+
+def check_stream_name(name: bytes, slots_per_partition: int) -> None:
+    """Raise CommandError unless ON and OFF accept a name.
+
+    A node checks this before it logs the call: a replay may not know the number of partitions.
+    """
+    if not (name in _names(slots_per_partition) if slots_per_partition else _NAME.fullmatch(name)):
+        raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
+
+
+@command(name="RESPKV.FEED|HELP", arity=2, flags=_FLAGS | READONLY, group="server")
+def show_help(keyspace: Keyspace, argv: Argv) -> Reply:
+    """HELP: list the subcommands."""
+    return [
+        "STREAMS: list the change feed's streams, one for each partition.",
+        "STATUS <stream>: show its settings and its extent; null if it is off.",
+        "ON <stream> <keep> [<prefix> ...]: start recording, or change the retention.",
+        "OFF <stream>: stop recording, and discard the events and the groups.",
+    ]
 
 
 @_subcommand("STATUS", 3, READONLY)
@@ -81,8 +104,6 @@ def turn_on(keyspace: Keyspace, argv: Argv) -> Reply:
     """ON stream keep [prefix ...]: start recording, or change the retention."""
     feed, name, keep = keyspace.feed, argv[2], parse_int64(argv[3])
     prefixes = [] if b"" in argv[4:] else sorted(set(argv[4:]))
-    if not _NAME.fullmatch(name):
-        raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
     if keep < 1:
         raise CommandError(b"ERR the change feed must keep at least 1 event")
     if len(prefixes) > PREFIXES_MAX:
@@ -128,6 +149,13 @@ def _restart(keyspace: Keyspace, error: bytes) -> None:
             keyspace.blocked.answer(call, CommandError(error))
     if keyspace.changed is not None:
         keyspace.changed.append(name)
+
+
+def recheck_waiting_readers(keyspace: Keyspace) -> None:
+    """Drop the blocked reads of the feed. Their nodes submit them again, which checks the ACL."""
+    for call in list(keyspace.blocked.by_id.values()):
+        if keyspace.feed.name in call.keys:
+            keyspace.blocked.answer(call, Unblocked())
 
 
 def check_no_gap(keyspace: Keyspace, key: bytes, stream: Stream | None, after: int) -> None:

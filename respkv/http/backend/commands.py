@@ -7,7 +7,8 @@ from typing import Any, Final
 
 from redis.exceptions import ResponseError
 
-from respkv.commands.table import Argv
+from respkv.commands.common.blocking import has_block_option
+from respkv.commands.table import Argv, unwrapped
 from respkv.http.backend.client import Nodes, not_sent
 from respkv.http.backend.connection import checked
 from respkv.http.backend.key_order import in_order
@@ -54,15 +55,13 @@ def check_supported(words: Argv) -> None:
     """Raise a `Problem` unless the command can run on a shared connection."""
     if not _NAME.fullmatch(words[0]):
         raise Problem(400, "The first element must be just the command name, such as GET")
+    words = unwrapped(words)
     name = words[0].upper()
     reason = _REFUSED.get(name)
     if reason is None and len(words) > 1:
         reason = _REFUSED.get(b"%b %b" % (name, words[1].upper()))
-    if name in (b"XREAD", b"XREADGROUP"):
-        names_end = 4 if len(words) > 1 and words[1].upper() == b"GROUP" else 1
-        options = [word.upper() for word in words[names_end:]]
-        end = options.index(b"STREAMS") if b"STREAMS" in options else len(options)
-        reason = f"with BLOCK {_WAITS}" if b"BLOCK" in options[:end] else None
+    if name in (b"XREAD", b"XREADGROUP") and has_block_option(words):
+        reason = f"with BLOCK {_WAITS}"
     if reason is not None:
         raise Problem(400, f"{name.decode()} is not supported over HTTP: {reason}")
 

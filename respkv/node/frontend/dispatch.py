@@ -9,6 +9,7 @@ from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.sort import is_logged
+from respkv.commands.streams.feed import check_stream_name
 from respkv.commands.table import (
     ADMIN,
     BLOCKING,
@@ -276,6 +277,8 @@ class Dispatcher(Session):
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
                 node.check_debug(self)
+            if flags & ADMIN and command.name.startswith(b"RESPKV.FEED|"):
+                check_stream_name(argv[2], node.limits.slots_per_partition)
             if node.guarded and node.must_wait(
                 self, command, sent is not argv or self._may_write(command, argv)
             ):

@@ -69,3 +69,9 @@ def test_each_user_has_its_own_keys(lossy: Setup) -> None:
         headers = {"Idempotency-Key": "shared", **login}
         response = lossy[0].post("/command", json=["INCR", "n"], headers=headers)
         assert response.json() == {"result": count}
+
+
+def test_a_wrapped_exec_cannot_end_a_transaction_early(lossy: Setup) -> None:
+    commands = [["INCR", "early"], ["RESPKV.ONCE", "c", "1", "EXEC"], ["INCR", "early"]]
+    assert lossy[0].post("/upstash/multi-exec", json=commands).status_code == 400
+    assert lossy[0].get("/kv/early").status_code == 404
