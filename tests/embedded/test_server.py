@@ -30,7 +30,8 @@ def test_the_examples_of_the_manual_run_and_leave_only_their_data(tmp_path, left
 
 
 def test_public_names_are_exported_and_documented():
-    assert respkv.__all__ == ["Cluster", "Error", "Node", "Server", "__version__"]
+    released = ["Cluster", "Error", "Node", "Server", "__version__"]
+    assert respkv.__all__ == [*released, "connect", "connect_async"]
     assert respkv.testing.__all__ == ["Simulation", "SimulationFailed", "simulate"]
     for module in (respkv, respkv.testing):
         assert all(getattr(module, name).__doc__ for name in module.__all__)

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 _CERTIFICATE: Final = re.compile(
-    "-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]+)-----END ", re.ASCII
+    "-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]+)-----END [^-]+-----", re.ASCII
 )
 _VERSION: Final = 0xA0  # DER tags
 _UTC_TIME: Final = 0x17
