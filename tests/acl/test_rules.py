@@ -15,7 +15,6 @@ from tests.commands.reference import RawConnection, Reference, split
 
 pytestmark = pytest.mark.system
 
-RESPKV_ONLY = {b"CLIENT|NO-TOUCH", b"CLIENT|SETINFO"}
 PATTERNS = ["a*", "b", "*", "x?", "[ab]c", "key:*", ""]
 ODD = [
     "+select|0",
@@ -48,8 +47,8 @@ DENIAL_MESSAGES = {
 }
 
 
-def rule(rng: random.Random) -> str:
-    command = rng.choice(sorted(all_names() - RESPKV_ONLY)).lower().decode()
+def rule(rng: random.Random, commands: list[bytes]) -> str:
+    command = rng.choice(commands).lower().decode()
     category = rng.choice([*categories(), b"all"]).decode()
     pattern = rng.choice(PATTERNS)
     simple = [
@@ -95,9 +94,10 @@ def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -
     reference = Reference(tmp_path)
     redis = RawConnection(tmp_path / "redis.sock")
     calls = [split(call) for line in CALLS.strip().splitlines() for call in line.split(";")]
+    commands = sorted(all_names() & set(redis.call([b"COMMAND", b"LIST"]).upper().split()))
     rng = random.Random(1)
     for _ in range(150):
-        rules = [rule(rng).encode() for _ in range(rng.randint(1, 6))]
+        rules = [rule(rng, commands).encode() for _ in range(rng.randint(1, 6))]
         redis.call([b"ACL", b"DELUSER", b"t"])
         user = User()
         answer = redis.call([b"ACL", b"SETUSER", b"t", *rules])

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from tests.commands.prose import without_prose
 from tests.commands.reference import RawConnection, Reference
 from tests.conftest import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -57,7 +58,7 @@ def test_a_pipeline_is_answered_in_order(sockets: Sockets, pipeline: bytes) -> N
 
 
 def _without_ids(answer: bytes) -> bytes:
-    head, found, rest = answer.partition(b"$2\r\nid\r\n:")
+    head, found, rest = without_prose(answer).partition(b"$2\r\nid\r\n:")
     return head + found + rest.partition(b"\r\n")[2]
 
 
