@@ -24,7 +24,7 @@ from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, RawConnection, Server, split
 from tests.commands.sessions import replies
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.clients.test_long_scripts import FOR_EVER, begin
 from tests.node.test_against_redis import SCRIPTS, play
@@ -101,9 +101,8 @@ CLUSTER_CALLS: Final = """
     CLUSTER MEET 127.0.0.1 $PORT
     CLUSTER MYID
     CLUSTER MYSHARDID
-    CLUSTER SLOT-STATS SLOTSRANGE 0 1
+    CLUSTER SLOT-STATS ORDERBY key-count LIMIT 1
     CLUSTERSCAN 0
-    CLUSTERSCAN 0-{06S}-0
     CLUSTER NODES
     CLUSTER REPLICAS $ID
     CLUSTER REPLICATE $ID
@@ -239,6 +238,8 @@ def shut_down(build: Build) -> bytes:
 
 def cluster_calls(local_cluster: LocalCluster) -> Compared:
     """Send cluster commands to two nodes, retrying while they disagree on the leaders."""
+    one, other = map(scan_own_slot, local_cluster.nodes[:2])
+    yield [b"CLUSTERSCAN", b"0"], one, other
     third = local_cluster.nodes[2].call("CLUSTER", "MYID").decode()
     for line in CLUSTER_CALLS.strip().splitlines():
         argv = split(line.replace("$ID", third).replace("$PORT", f"{local_cluster.nodes[2].port}"))
@@ -248,6 +249,13 @@ def cluster_calls(local_cluster: LocalCluster) -> Compared:
                 break
             time.sleep(0.1)
         yield argv, reply, others
+
+
+def scan_own_slot(node: LocalNode) -> object:
+    """Return the reply to a CLUSTERSCAN of a slot that the node leads."""
+    [[slot, _]] = node.call("CLUSTER", "SLOT-STATS", "ORDERBY", "key-count", "LIMIT", 1)
+    cursor, _ = node.call("CLUSTERSCAN", 0, "SLOT", slot)
+    return node.call("CLUSTERSCAN", cursor, "SLOT", slot)
 
 
 def normalized(reply: object) -> object:
