@@ -253,9 +253,9 @@ def cluster_calls(local_cluster: LocalCluster) -> Compared:
 
 def scan_own_slot(node: LocalNode) -> object:
     """Return the reply to a CLUSTERSCAN of a slot that the node leads."""
-    [[slot, _]] = node.call("CLUSTER", "SLOT-STATS", "ORDERBY", "key-count", "LIMIT", 1)
-    cursor, _ = node.call("CLUSTERSCAN", 0, "SLOT", slot)
-    return node.call("CLUSTERSCAN", cursor, "SLOT", slot)
+    [[slot, _]] = node.call("CLUSTER", "SLOT-STATS", "ORDERBY", "key-count", "LIMIT", "1")
+    cursor, _ = node.call("CLUSTERSCAN", "0", "SLOT", str(slot))
+    return node.call("CLUSTERSCAN", cursor, "SLOT", str(slot))
 
 
 def normalized(reply: object) -> object:
