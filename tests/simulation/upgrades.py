@@ -11,6 +11,7 @@ from collections.abc import Callable
 
 from respkv.cluster.join import Answer
 from respkv.entry import SEMANTICS
+from respkv.errors import NeedsUpgrade
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
 from tests.simulation.data import DataCluster
@@ -39,6 +40,7 @@ class UpgradedCluster(DataCluster):
 
     def run(self, seconds: int) -> None:
         """Run the simulation, with an upgrade before the faults are healed."""
+        self.expected_errors.add(NeedsUpgrade().text)
         self.world.after(self.world.between(5, 20) * SECOND, self._upgrade)
         super().run(seconds)
         used = {node.member.view.semantics for node in self.nodes.values() if node.booted}

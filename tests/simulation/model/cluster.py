@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from respkv.cluster.topology import Topology
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.replica.core.reads import LONG_ON_FOLLOWER
 from respkv.replica.replica import Replica
 from respkv.simulation.machines import Machines
 from respkv.simulation.violation import Violation
@@ -71,6 +72,7 @@ class Cluster(Machines[SimulatedNode]):
         ]
         self.readmitted: set[str] = set()  # ids of nodes that are allowed to replace lost ones
         self.gone: set[int] = set()  # machines whose original node was removed
+        self.expected_errors: set[bytes] = {LONG_ON_FOLLOWER}  # refusals that begin with ERR
         self.served: set[int] = set()  # partitions in which an operation succeeded recently
 
     def partition_of(self, key: bytes) -> int:

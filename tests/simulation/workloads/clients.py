@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from respkv.errors import CommandError
 from respkv.keyspace.slots import SLOTS
-from respkv.replica.core.reads import LONG_ON_FOLLOWER
 from respkv.scripts.lua_state import KILLED
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.violation import Violation
@@ -203,7 +202,7 @@ class SimulatedClient:
             if error.text.startswith(prefix):
                 self.world.count(counter)
                 return  # no reason to switch nodes
-        if error.text.startswith(b"ERR") and error.text != LONG_ON_FOLLOWER:
+        if error.text.startswith(b"ERR") and error.text not in self.cluster.expected_errors:
             raise Violation(f"a client received an unexpected error: {error.text.decode()}")
         self.world.count("failed")
         self.cluster.outcome(False)
