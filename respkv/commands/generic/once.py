@@ -5,7 +5,7 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
-from respkv.commands.table import FAST, INTERNAL, READONLY, WRITE, Argv, command, lookup
+from respkv.commands.table import FAST, INTERNAL, READONLY, WRITE, Argv, Command, command, lookup
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import Kept, Result, deserialize, serialize, size_of
@@ -18,6 +18,7 @@ REPLY_BYTES_MAX: Final = 2 << 20  # by `size_of`, which counts both RESP version
 _TOO_LARGE_LINE: Final = b"-ONCEREPLY the command has run, but its reply was too large to keep\r\n"
 _TOO_LARGE: Final = (_TOO_LARGE_LINE, _TOO_LARGE_LINE)
 _crc32: Final = crc32  # compiled code would look it up each time
+_last_wrapped: Final[list[Command]] = []
 
 
 @command(name="RESPKV.ONCE", arity=-4, flags=WRITE | INTERNAL | FAST, group="internal")
@@ -29,9 +30,7 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     result = keyspace.requests.find(argv[1], argv[2], checksum)
     if result is not None:
         return revived(result.reply)
-    called = lookup(call[0])
-    if called is None:
-        raise InvariantViolation(f"unknown command in RESPKV.ONCE: {call[0]!r}")
+    called = _wrapped_command(call[0])
     position = keyspace.position
     try:
         reply = called.handler(keyspace, call)
@@ -42,6 +41,17 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     if is_error(reply):
         raise CommandError(reply.text)
     return reply
+
+
+def _wrapped_command(name: bytes) -> Command:
+    """Look up a command. Pipelines repeat one, and comparing its name is cheaper than hashing it."""
+    if not _last_wrapped or _last_wrapped[0].name != name:
+        found = lookup(name)
+        if found is None:
+            raise InvariantViolation(f"unknown command in RESPKV.ONCE: {name!r}")
+        _last_wrapped.clear()
+        _last_wrapped.append(found)
+    return _last_wrapped[0]
 
 
 def _leaves_ticket_unused(call: Argv, reply: Reply) -> bool:

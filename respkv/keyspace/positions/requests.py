@@ -8,11 +8,14 @@ The limits and the size estimates decide what is evicted, so they are part of th
 
 from collections import OrderedDict
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.strings.packed import pack_items, unpack_items
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 KEPT_MS: Final = 3_600_000  # after the client's last command
 BYTES_MAX: Final = 32 << 20  # of all records
@@ -173,11 +176,12 @@ class Requests:
             if not sequence.isdigit() or len(sequence) > DIGITS_MAX:
                 raise CommandError(BAD_TICKET)
             self._sequence, self._prefix = int(sequence), sequence + b"."
-        step, start, end = 0, len(self._prefix), len(ticket)
+        step: i64 = 0
+        start, end = len(self._prefix), len(ticket)
         if end == start or end > start + DIGITS_MAX:
             raise CommandError(BAD_TICKET)
         for at in range(start, end):
-            digit = ticket[at] - 48
+            digit: i64 = ticket[at] - 48
             if not 0 <= digit <= 9:
                 raise CommandError(BAD_TICKET)
             step = 10 * step + digit
