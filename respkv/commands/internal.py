@@ -27,7 +27,7 @@ def sweep(keyspace: Keyspace, argv: Argv) -> int:
         if not keyspace.requests.has_expired(keyspace.now_ms):
             break
         keyspace.requests.forget_oldest(keyspace.to_unix_ms(keyspace.now_ms))
-    keyspace.sweep_fields(int(argv[1]))
+    keyspace.sweep_fields((int(argv[1]) + 3) // 4)  # a field takes longer than a key
     return keyspace.sweep(int(argv[1]))
 
 

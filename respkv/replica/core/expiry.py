@@ -10,7 +10,7 @@ from typing import Final
 from respkv.keyspace.keyspace import PROMPT_EXPIRY_SEMANTICS
 from respkv.replica.core.base import ReplicaBase, internal_command
 
-SWEEP_KEYS: Final = 500  # expired keys, and fields, removed per entry: 1 to 2 ms to apply
+SWEEP_KEYS: Final = 500  # expired keys removed per entry: 1 to 2 ms to apply
 NAMED_BYTES_MAX: Final = 4_096  # a longer key is not copied into the log, but left to RESPKV.SWEEP
 
 
