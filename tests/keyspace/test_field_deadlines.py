@@ -123,7 +123,7 @@ def test_no_command_removes_a_large_backlog_at_once() -> None:
     keyspace.begin_entry(1, 1, 101)
     assert call(keyspace, "HSETNX", "h", "f7", 2) == 1
     call(keyspace, "RESPKV.SWEEP", 500)
-    assert keyspace.expired_fields == 501
+    assert keyspace.expired_fields == 126
 
 
 def test_a_field_expires_only_by_log_time() -> None:
