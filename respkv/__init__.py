@@ -13,7 +13,7 @@ from respkv.compiled import use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
 __version__ = "0.3.0"
-# What clients are told. Valkey reports the same: 8.x would promise Redis' modules.
+# The version that clients see. Valkey reports the same: 8.x would promise Redis' modules.
 REDIS_VERSION = "7.2.4"
 
 is_compiled = use_compiled_modules()

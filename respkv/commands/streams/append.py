@@ -190,7 +190,7 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
         keyspace.set(key, stream)
     stream.append(entry_id, items)
     if options.producer:
-        # Log time stands still during an import, so the record would expire at the cut-over.
+        # An imported record is as old as its entry.
         since_ms = (
             keyspace.to_log_ms(added_ms(entry_id)) if options.is_replayed else keyspace.now_ms
         )

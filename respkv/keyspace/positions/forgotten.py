@@ -1,7 +1,7 @@
 """What a partition still knows of the RESPKV.ONCE clients whose records it has dropped.
 
 A request from a client without a record is either new, or repeats one that has run. In bounded
-space, the two can be told apart for ever only if sequence numbers are timestamps: one number then
+space, the two stay distinguishable only if sequence numbers are timestamps: one number then
 covers all forgotten clients. Any other client leaves a tombstone, a hash of its id.
 """
 

@@ -73,7 +73,7 @@ class BlockedClients:
             self._wake_claims(replica)
 
     def _wake_claims(self, replica: ReplicaBase) -> None:
-        """Log RESPKV.WAKE where XREADGROUP CLAIM can now be served, unless that is under way."""
+        """Log RESPKV.WAKE where XREADGROUP CLAIM can now be served, unless one is in flight."""
         if self._wake_serial <= self._proposals.done_serial:
             for db, key in claimable_keys(replica.keyspace, replica.log_clock.now_ms()):
                 replica.log_internal(self._wake_command, b"%d" % db, key)
