@@ -31,7 +31,7 @@ from respkv.errors import InvariantViolation
 from respkv.keyspace.database import Database
 from respkv.keyspace.packed.forms import load_container
 from respkv.keyspace.strings.digests import StringHasher
-from respkv.keyspace.strings.long_string import LONG_BYTES, LongString
+from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
@@ -40,7 +40,6 @@ from respkv.keyspace.types.values import Container, Value
 VERSION: Final = 1
 CHUNK_BYTES: Final = 64 << 10
 CHUNK_DEADLINES: Final = CHUNK_BYTES // 12
-FETCHED_KEYS: Final = 256
 PART_BYTES: Final = 1 << 30  # of one chunk
 CHUNK_BYTES_MAX: Final = (1 << 32) - 1  # files with chunks have 32-bit sizes
 
@@ -131,16 +130,13 @@ def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
     keys: list[bytes] = []
     values: list[bytes | bytearray] = []
     size = 0
-    fetched: list[Value] = []
-    for position, key in enumerate(database.keys):
-        if position % FETCHED_KEYS == 0:
-            fetched = _values_from(database, position)
-        value = fetched[position % FETCHED_KEYS]
-        string = _short_string(value, packer)
-        if string is not None:
+    value_of = database.values
+    for key in database.keys:
+        value = value_of[key]
+        if not isinstance(value, Container) and not packer.is_long(value):
             keys.append(key)
-            values.append(string)
-            size += len(key) + len(string) + 8
+            values.append(bytes(value) if isinstance(value, LongString) else value)
+            size += len(key) + len(value) + 8
             if size < CHUNK_BYTES:
                 continue
         if keys:
@@ -149,28 +145,13 @@ def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
         if isinstance(value, Container):
             head = _CONTAINER.pack(b"C", db, value.dump_code(), len(key))
             yield head + key + value.dump(packer)
-        elif string is None:
+        elif packer.is_long(value):
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
     if keys:
         yield _strings(db, keys, values, packer)
     ordered = database.deadlines.in_order()
     for start in range(0, len(ordered), CHUNK_DEADLINES):
         yield _deadlines(db, ordered[start : start + CHUNK_DEADLINES], database)
-
-
-def _values_from(database: Database, position: int) -> list[Value]:
-    """Return the values of the next keys. In a loop this short, their cache misses overlap."""
-    values = database.values
-    return [values[key] for key in database.keys[position : position + FETCHED_KEYS]]
-
-
-def _short_string(value: Value, packer: Packer) -> bytes | bytearray | None:
-    """Return a value's bytes, or None if it gets a chunk of its own."""
-    if type(value) is bytes and len(value) <= LONG_BYTES:  # no packer finds it long
-        return value
-    if isinstance(value, Container) or packer.is_long(value):
-        return None
-    return bytes(value) if isinstance(value, LongString) else value
 
 
 class Reader:
