@@ -18,6 +18,7 @@ from typing import Final
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshot_format import Digest
+from respkv.replica.apply.replay import apply_entry
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import unpack
@@ -91,8 +92,15 @@ class RecordingSearch(Search):
             leader.call(argv)
 
 
-def snapshot_digest(keyspace: Keyspace) -> str:
-    """Return the digest of a snapshot of the keyspace."""
+def snapshot_digest(leader: Leader) -> str:
+    """Return the digest of a snapshot of the leader's state, built by replay as a server does.
+
+    The leader's own snapshot would store as shared the strings that the call generator still holds.
+    """
+    keyspace = Keyspace()
+    for entry in leader.log:
+        apply_entry(keyspace, entry)
+    assert keyspace.digest() == leader.keyspace.digest(), "the log leads to another state"
     digest = Digest()
     for chunk in keyspace.dump():
         digest.add(chunk)
@@ -135,7 +143,7 @@ def main() -> int:
                         other.stdin.write(HEAD.pack(*head) + entry.payload)
                     other.stdin.flush()
                     compared += len(leader.log)
-                    if other.stdout.readline().decode().strip() != snapshot_digest(leader.keyspace):
+                    if other.stdout.readline().decode().strip() != snapshot_digest(leader):
                         differing.append(seed)
             other.stdin.close()
     print(f"{compared} entries replayed; different snapshots with seeds {differing or 'none'}")

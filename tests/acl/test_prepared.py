@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from respkv.acl.selector import all_names
 from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import user_of
 from respkv.commands.table import resolve
@@ -23,7 +24,9 @@ def test_no_call_is_allowed_that_the_full_check_denies():
     rng = random.Random(1)
     allowed = denied = 0
     for _ in range(300):
-        rules = " ".join(["+@all", *[rule(rng) for _ in range(rng.randint(1, 5))]])
+        rules = " ".join(
+            ["+@all", *[rule(rng, sorted(all_names())) for _ in range(rng.randint(1, 5))]]
+        )
         user = user_of(rules.encode())
         for argv in calls:
             command = resolve(argv)

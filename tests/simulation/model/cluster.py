@@ -12,6 +12,7 @@ from respkv.simulation.world import MILLISECOND, SECOND, World
 from tests.simulation.checkers.linearizability import explain
 from tests.simulation.model.faults import Faults, profile_of
 from tests.simulation.model.invariants import Invariants
+from tests.simulation.model.limits import Limits
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.model.poison_entries import PoisonEntryFaults
 from tests.simulation.model.wrong_clocks import DeadlineChecks
@@ -147,6 +148,7 @@ class Cluster(Machines[SimulatedNode]):
         self._check_healed()
         self.invariants.check_durability()
         self._check_fresh_writes()
+        Limits().apply()  # the checkers' own scripts must not be interrupted
         self._check_histories()
 
     def _check_healed(self) -> None:
