@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.acl.test_rules import rule
+from tests.acl.test_rules import rule, shared_commands
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
@@ -39,7 +39,8 @@ def test_denials_and_acl_log_match_redis(tmp_path: Path) -> None:
         ServerProcess(tmp_path / "data", "--appendfsync", "no") as ours,
         closing(Reference(tmp_path, port=listening_port())) as reference,
     ):
+        commands = shared_commands(reference)
         for _ in range(40):
             first = rng.choice(["+@all", "+@read +@transaction +eval", ""])
-            rules = " ".join([first, *[rule(rng) for _ in range(3)]])
+            rules = " ".join([first, *[rule(rng, commands) for _ in range(3)]])
             assert transcript(ours, rules) == transcript(reference, rules), rules

@@ -47,6 +47,10 @@ DENIAL_MESSAGES = {
 }
 
 
+def shared_commands(reference: Reference) -> list[bytes]:
+    return sorted(all_names() & set(reference.call([b"COMMAND", b"LIST"]).upper().split()))
+
+
 def rule(rng: random.Random, commands: list[bytes]) -> str:
     command = rng.choice(commands).lower().decode()
     category = rng.choice([*categories(), b"all"]).decode()
@@ -94,7 +98,7 @@ def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -
     reference = Reference(tmp_path)
     redis = RawConnection(tmp_path / "redis.sock")
     calls = [split(call) for line in CALLS.strip().splitlines() for call in line.split(";")]
-    commands = sorted(all_names() & set(redis.call([b"COMMAND", b"LIST"]).upper().split()))
+    commands = shared_commands(reference)
     rng = random.Random(1)
     for _ in range(150):
         rules = [rule(rng, commands).encode() for _ in range(rng.randint(1, 6))]
