@@ -17,6 +17,8 @@ from tests.commands.reference import Argv, Reference
 from tests.commands.test_every_command import check, is_deterministic
 from tests.harness.long_threshold import lowered_threshold
 
+NEW_ENTRIES = {b">", b"18446744073709551615-18446744073709551615"}  # XREADGROUP treats them alike
+
 
 def is_comparable(argv: Argv) -> bool:
     """Return False where respkv keeps a reply of Redis 7.0, or the two newer servers disagree."""
@@ -31,7 +33,7 @@ def is_comparable(argv: Argv) -> bool:
         return False
     if name == b"XIDMPRECORD":  # Redis soon forgets entries this old, so conflicts depend on timing
         return b"2-0" not in argv
-    if name == b"XREADGROUP" and b"CLAIM" in argv and b">" in argv:
+    if name == b"XREADGROUP" and b"CLAIM" in argv and NEW_ENTRIES & {*argv}:
         return False  # the reply has idle times, which test_stream_sequences.py masks
     if name.endswith(b"SCAN"):
         return argv[2:3] == [b"0"]
