@@ -145,6 +145,20 @@ def test_a_follower_that_connects_after_the_cut_over_leaves_the_target_alone(sou
     assert target.run("GET switched") == [b"1"]
 
 
+def test_a_follower_that_connects_while_partitions_end_reopens_none(source, cluster, tmp_path):
+    with LiveImport(tmp_path, source.url, cluster) as tool:
+        tool.wait_current(source.data)
+    server, request = server_at(source.url, "", ""), deployment.Request(source.url, is_live=True)
+    with closing(deployment.Deployment(Target("127.0.0.1", cluster.port, ""), 60)) as own:
+        late = Follower(server, *server.shards(), own, request, lambda *_: late.stop())
+        assert own.resume()
+        cluster.run("RESPKV.IMPORT END b finished", key_at=2)
+        cluster.run("SET b switched")
+        with pytest.raises(ImportEnded, match="finished"):
+            late.run(is_repeat=True)
+    assert cluster.run("GET b") == [b"switched"]
+
+
 def test_the_cut_over_is_refused_while_sentinel_may_fail_over(source, start, target):
     replica = start(REDIS_7, "--replicaof", "127.0.0.1", source.port)
     wait_until(lambda: replica.data.info("master_link_status") == "up")

@@ -139,7 +139,7 @@ class Follower:
             if self._may_have_keys and not batches.is_open and not self._deployment.positions():
                 # It has ended while this process waited for the source. Clients may have switched.
                 raise ImportEnded(self._deployment.state(0).outcome)
-            positions = batches.open()
+            positions = batches.open(is_resumed=self._may_have_keys)
             self._may_have_keys |= any(
                 [each.writer not in ("", batches.writer) for each in positions]
             )

@@ -54,7 +54,7 @@ class Followers:
         self._threads: list[threading.Thread] = []
         self._reported_at = time.monotonic()
         self._reported = CONNECTING, 0  # the phase, and its commands or bytes
-        self._is_repeat = deployment.open_request() is not None
+        self._is_repeat = deployment.resume()
         for shard in checked_shards(server, deployment, request):
             own = Deployment(deployment.seed, math.inf)
             self._followers.append(Follower(server, shard, own, request, report))

@@ -73,14 +73,17 @@ class Batches:
         ]
         self._only = self._by_slot[0] if len(self._batches) == 1 and all(slots) else None
 
-    def open(self) -> list[Position]:
+    def open(self, is_resumed: bool = False) -> list[Position]:
         """Take over the shard's positions, and return the previous ones; drop unsent commands.
 
         From now on, the partitions refuse every batch that was sent before, by any process.
+
+        Raises:
+            ImportEnded: `is_resumed` is set, and the import has ended since `Deployment.resume`.
         """
         self.deployment.close()  # replies may be outstanding
         self._pipeline, self.size = Pipeline(self.deployment.router), 0
-        positions = [self._take_over(*each) for each in self._batches.items()]
+        positions = [self._take_over(at, batch, is_resumed) for at, batch in self._batches.items()]
         self.is_open = True
         return positions
 
@@ -98,10 +101,10 @@ class Batches:
         """
         return all([self._stored(at) == batch.stored for at, batch in self._batches.items()])
 
-    def _stored(self, partition: int) -> bytes:
+    def _stored(self, partition: int, is_resumed: bool = False) -> bytes:
         state = self.deployment.state(partition)
         stored = state.positions.get(self._shard, b"")
-        if self.is_open and not stored:
+        if (self.is_open and not stored) or (is_resumed and state.outcome):
             raise ImportEnded(state.outcome)
         if self.is_open and Position.decode(stored).writer != self.writer:
             raise MigrationError("another respkv import has taken over")
@@ -111,9 +114,9 @@ class Batches:
             raise MigrationError("a command has failed at the target: run the import again")
         return stored
 
-    def _take_over(self, partition: int, batch: _Batch) -> Position:
+    def _take_over(self, partition: int, batch: _Batch, is_resumed: bool) -> Position:
         while True:
-            old = self._stored(partition)
+            old = self._stored(partition, is_resumed)
             self._serial += 1
             previous = Position.decode(old) if old else Position(self.request, "")
             position = replace(

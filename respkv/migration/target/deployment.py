@@ -145,7 +145,25 @@ class Deployment:
             )
         return db
 
+    def resume(self) -> bool:
+        """Return whether an import is unfinished, and undo an `end` that has closed part of it."""
+        if not self.positions():
+            return False
+        for partition, key in enumerate(self.routing_keys):
+            if self.state(partition).outcome:
+                self.router.call(COMMAND, b"END", key, b"", key=key)
+        # If a position is still there, an `end` in progress has yet to check the outcomes.
+        return bool(self.positions())
+
     def end(self, outcome: bytes) -> None:
-        """Close the import, so that keys expire again."""
+        """Close the import, so that keys expire again.
+
+        Raises:
+            MigrationError: another process has resumed the import meanwhile.
+        """
         for key in self.routing_keys:
             self.router.call(COMMAND, b"END", key, outcome, key=key)
+        if any([self.state(each).outcome != outcome for each in range(len(self.routing_keys))]):
+            raise MigrationError(
+                "another respkv import has started meanwhile: stop it, and run this command again"
+            )
