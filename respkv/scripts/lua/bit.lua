@@ -2,8 +2,8 @@
 
 local guard = ...
 
-local floor, format, huge, select, sub, tonumber, type, upper
-  = math.floor, string.format, math.huge, select, string.sub, tonumber, type, string.upper
+local floor, format, huge, select, sub, tonumber, upper
+  = math.floor, string.format, math.huge, select, string.sub, tonumber, string.upper
 
 local WORD = 2 ^ 32
 local ROUNDING = 2 ^ 52 + 2 ^ 51 -- adding this rounds away the fraction
@@ -50,17 +50,17 @@ local function signed(bits)
 end
 
 -- Each function first tries its usual arguments, integers, with as few calls as it can: two calls cost as much as
--- the whole function does in Redis.
+-- the whole function does in Redis. `tonumber` is cheaper than `type`, and arithmetic converts strings as it does.
 
 -- AND, OR and XOR are each `sums` times the sum of two words, plus `commons` times their common bits.
 local function fold(name, sums, commons)
   local function folded(...)
     local one, other = ...
-    if select("#", ...) == 2 and type(one) == "number" and one % 1 == 0 then
+    if select("#", ...) == 2 and tonumber(one) and one % 1 == 0 then
       local modulus = MODULI[other]
       if modulus and sums == 0 then
         return one % modulus
-      elseif type(other) == "number" and other % 1 == 0 then
+      elseif tonumber(other) and other % 1 == 0 then
         local rows, one_8, other_8, one_16, other_16 = BOTH, one % 256, other % 256, one % 2 ^ 16, other % 2 ^ 16
         local common = rows[one_8][other_8] + rows[(one_16 - one_8) / 256][(other_16 - other_8) / 256] * 256
         one, other = one % 2 ^ 32, other % 2 ^ 32
@@ -87,7 +87,7 @@ end
 local function shift_arguments(name, ...)
   local value, count = ...
   local power = POWERS[count]
-  if power and type(value) == "number" and value % 1 == 0 then
+  if power and tonumber(value) and value % 1 == 0 then
     return value % WORD, power
   end
   local given = select("#", ...)
@@ -97,7 +97,7 @@ end
 local function lshift(...)
   local value, count = ...
   local power = POWERS[count]
-  if not (power and type(value) == "number" and value % 1 == 0) then
+  if not (power and tonumber(value) and value % 1 == 0) then
     value, power = shift_arguments("lshift", ...)
   end
   value = value % 2 ^ 32 * power % 2 ^ 32
@@ -107,7 +107,7 @@ end
 local function rshift(...)
   local value, count = ...
   local power = POWERS[count]
-  if not (power and type(value) == "number" and value % 1 == 0) then
+  if not (power and tonumber(value) and value % 1 == 0) then
     value, power = shift_arguments("rshift", ...)
   end
   value = value % 2 ^ 32 / power
@@ -130,7 +130,7 @@ local function of_one(name, operation)
   return function(...)
     local value = ...
     local bits = operation(
-      type(value) == "number" and value % 1 == 0 and value % WORD or bits_of(name, 1, value, select("#", ...))
+      tonumber(value) and value % 1 == 0 and value % WORD or bits_of(name, 1, value, select("#", ...))
     )
     return bits >= 2 ^ 31 and bits - WORD or bits
   end
@@ -160,7 +160,7 @@ return {
   end),
   tohex = function(...)
     local value, digits = ...
-    if digits == nil and type(value) == "number" and value % 1 == 0 then
+    if digits == nil and tonumber(value) and value % 1 == 0 then
       local low, middle, high = value % 256, value % 2 ^ 16, value % 2 ^ 24
       return HEX[(value % 2 ^ 32 - high) / 2 ^ 24] .. HEX[(high - middle) / 2 ^ 16] .. HEX[(middle - low) / 256] .. HEX[low]
     end

@@ -196,9 +196,19 @@ function put_table(settings, out, length, value, depth)
       length = put_key(settings, out, length, key, key == first)
     end
     local literal = literals[item]
+    local kind = not literal and type(item) -- the usual cases of `put` follow, to save its call
     if literal then
       length = length + 1
       out[length] = literal
+    elseif kind == "string" and #item <= SHORT_MAX then
+      local _, last = find(item, PLAIN)
+      length = length + 1
+      out[length] = '"' .. (last == #item and item or gsub(item, SPECIAL, ESCAPES)) .. '"'
+    elseif kind == "number" then
+      length = length + 1
+      out[length] = number_text(settings, item)
+    elseif kind == "table" then
+      length = put_table(settings, out, length, item, depth + 1)
     else
       length = put(settings, out, length, item, depth)
     end
