@@ -140,6 +140,8 @@ class Replica(WritePath):
         else:
             self._propose_batch()
         self._start_round()
+        if self.read_queue.has_open_round():
+            self.runtime.has_readers = True
         self._drain_raft()
         if self.raft.stored_commit_index > self.poison.marks[COMMITTED]:
             self.poison.marks[COMMITTED] = self.raft.stored_commit_index

@@ -33,6 +33,7 @@ class Runtime(Clock):
     rng: Rng
     notifier: Notifier
     inputs: int = 0  # counts the arrivals of requests from the node's clients
+    has_readers: bool = False  # this turn has clients that need not wait for its sync
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
 
     def request_end_of_turn(self) -> None:

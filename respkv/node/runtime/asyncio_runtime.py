@@ -91,10 +91,11 @@ class NodeRuntime(Runtime):
             self.request_end_of_turn()
 
     def start_sync(self, lsn: int) -> None:
-        """Sync the WAL: inline if the batch is small and syncs are fast, else in the background."""
+        """Sync the WAL: inline if that is fast and delays no reads, else in the background."""
         self.send_messages()  # followers write and sync in parallel with the leader
         if (
             not self.log_writer.wait_for_sync  # everysec: one sync covers a second of writes
+            or self.has_readers
             or self.wal.written_bytes > STAGED_BYTES_MAX
             or self._quick_syncs < QUICK_SYNCS_MIN
         ):
@@ -175,6 +176,7 @@ class NodeRuntime(Runtime):
             client.send_replies()
             return
         self._last_answered = client
+        self.has_readers = True
         if not self._answered:
             self._call_soon(self._send_answered)
         self._answered.append(client)
@@ -223,7 +225,7 @@ class NodeRuntime(Runtime):
         if self.before_replies is not None:
             hook, self.before_replies = self.before_replies, None
             hook()
-        self._in_turn = False
+        self._in_turn = self.has_readers = False
         self.send_messages()
         self._send_replies()
         self.on_end_of_turn()

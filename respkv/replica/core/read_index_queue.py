@@ -44,6 +44,10 @@ class ReadIndexQueue:
         """Return whether there are reads that no round was started for."""
         return bool(self._unassigned)
 
+    def has_open_round(self) -> bool:
+        """Return whether reads wait for a quorum."""
+        return bool(self._open)
+
     def is_late(self) -> bool:
         """Count a tick; return whether no open round has been confirmed for some ticks."""
         self._ticks = self._ticks + 1 if self._open else 0
