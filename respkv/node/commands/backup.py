@@ -152,7 +152,9 @@ class StatusRequest:
         self._unanswered = {replica.partition for replica in able}
         node.call_later(CONFIRM_SECONDS if able else 0, self._reply)
         for replica in able:
-            answered = partial(self._answered, replica, replica.log_clock.now_ms())
+            clock = replica.log_clock
+            time_ms = clock.now_ms() if clock.is_usable() else replica.keyspace.now_ms
+            answered = partial(self._answered, replica, time_ms)
             reader = InternalClient(0, answered, partial(answered, None))
             replica.submit_watch(reader, [], [b""])
 

@@ -49,8 +49,15 @@ class LogClock:
         self._inherited_index = 0  # of the last entry before this leader's term
         self._leads_since_ms = 0
 
+    def is_usable(self) -> bool:
+        """Return whether a reply may depend on `now_ms`: an estimate can be wrong by days.
+
+        Without offsets, a follower never has more than the estimate.
+        """
+        return self.is_set or not self._has_offsets()
+
     def now_ms(self) -> int:
-        """Return log time in milliseconds; before the clock `is_set`, an estimate for reads."""
+        """Return log time in milliseconds; before the clock `is_set`, an estimate."""
         if not self.is_set:
             return max(self._estimate_ms(), self._raft.log_time_ms)
         monotonic_ms = self._clock.monotonic_ms()

@@ -76,6 +76,9 @@ class ReadPath(ReplicaBase):
         # An idle client's reads on a sole voter. Every GET of a standalone server runs this code.
         keyspace = self.keyspace
         if not self._time_read:
+            if not self.log_clock.is_usable():
+                self._submit_read(client, handler, argvs)
+                return
             keyspace.leader_ms = self.log_clock.now_ms()
             self._time_read = True
         if keyspace.db_index != client.db:
@@ -207,6 +210,9 @@ class ReadPath(ReplicaBase):
     def _read_now(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
     ) -> None:
+        if not self.log_clock.is_usable():  # an entry has the leader's time
+            self._read_in_batch(client, handler, argvs, db, awaited)
+            return
         keyspace = self.keyspace
         keyspace.applying = False
         keyspace.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
@@ -248,6 +254,7 @@ class ReadPath(ReplicaBase):
         if (
             not self._holds_committed_state()
             or not self.is_idle(client)
+            or not self.log_clock.is_usable()
             or self.runtime.monotonic_ms() >= from_ms + LEASE_MS
         ):
             return False
