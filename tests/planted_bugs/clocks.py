@@ -55,4 +55,10 @@ BUGS = [
         [("self.now_ms() - self.recent_jump_ms", "self.now_ms()")],
         scenario="clock-reboots",
     ),
+    PlantedBug(
+        "clock: first reads use the node's own",
+        "replica/core/log_clock.py",
+        [("return self.is_set or not self._has_offsets()", "return True")],
+        scenario="clock-first-read",
+    ),
 ]

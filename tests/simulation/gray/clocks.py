@@ -1,4 +1,4 @@
-"""The majority's wall clocks change (docs/guarantees.md, clocks)."""
+"""Wall clocks change (docs/guarantees.md, clocks)."""
 
 from functools import partial
 
@@ -111,3 +111,21 @@ def jump_during_reboots(cluster: GrayCluster) -> None:
     cluster.sleep(AGREEMENT_MS)
     sessions.check()
     _check_new_deadlines(cluster, skew_ms)
+
+
+def read_after_reboot(cluster: GrayCluster) -> None:
+    """A follower of an idle cluster boots with a wrong clock, and gets a read at once."""
+    cluster.stop_workload()
+    key, deadline_ms = cluster.new_key(), cluster.now_ms + HOUR_MS
+    cluster.call(f"SET {key} value PX {HOUR_MS}")
+    node = cluster.others(cluster.leader())[0]
+    for sign in cluster.shuffled([1, -1] * 4):
+        node.crash(power_loss=True)
+        node.skew_ms = sign * cluster.pick(JUMPS_MS)
+        cluster.sleep(3000, 4000)
+        node.stopped = False
+        node.boot()
+        cluster.step_until(lambda: node.booted, "the node does not start")
+        ttl_ms = cluster.connect(node).call(f"PTTL {key}")
+        left_ms = deadline_ms - cluster.now_ms
+        expect(abs(ttl_ms - left_ms) <= TOLERANCE_MS, f"PTTL is {ttl_ms}, not {left_ms}")

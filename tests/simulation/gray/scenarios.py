@@ -31,6 +31,7 @@ SCENARIOS = {
     "unsynced-tail": (storage.unsynced_tail, ((3, 1, 2),)),
     "reconnected-follower": (health.reconnected_follower, REPLICATED),
     "push-after-disconnect": (blocking.push_after_disconnect, REPLICATED),
+    "clock-first-read": (clocks.read_after_reboot, REPLICATED),
 }
 CI_SEEDS = 3 * len(SCENARIOS)
 
