@@ -125,7 +125,11 @@ def read_after_reboot(cluster: GrayCluster) -> None:
         cluster.sleep(3000, 4000)
         node.stopped = False
         node.boot()
-        cluster.step_until(lambda: node.booted, "the node does not start")
+        # Without a leader, the read would go through the log anyway.
+        cluster.step_until(
+            lambda: any(each.follows and each.partition == 0 for each in node.replicas()),
+            "the node finds no leader",
+        )
         ttl_ms = cluster.connect(node).call(f"PTTL {key}")
         left_ms = deadline_ms - cluster.now_ms
         expect(abs(ttl_ms - left_ms) <= TOLERANCE_MS, f"PTTL is {ttl_ms}, not {left_ms}")
