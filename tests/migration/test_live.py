@@ -159,6 +159,14 @@ def test_a_follower_that_connects_while_partitions_end_reopens_none(source, clus
     assert cluster.run("GET b") == [b"switched"]
 
 
+def test_a_refused_import_leaves_a_cut_over_in_progress_alone(source, start, cluster, tmp_path):
+    with LiveImport(tmp_path, source.url, cluster) as tool:
+        tool.wait_current(source.data)
+    _, ended = cluster.run("RESPKV.IMPORT END b finished", "RESPKV.IMPORT STATE b", key_at=2)
+    assert "unfinished import" in fail("import", start(REDIS_7).url, "--port", cluster.port)
+    assert cluster.run("RESPKV.IMPORT STATE b", key_at=2) == [ended]
+
+
 def test_the_cut_over_is_refused_while_sentinel_may_fail_over(source, start, target):
     replica = start(REDIS_7, "--replicaof", "127.0.0.1", source.port)
     wait_until(lambda: replica.data.info("master_link_status") == "up")

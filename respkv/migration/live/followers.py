@@ -54,6 +54,8 @@ class Followers:
         self._threads: list[threading.Thread] = []
         self._reported_at = time.monotonic()
         self._reported = CONNECTING, 0  # the phase, and its commands or bytes
+        # Checked twice: a refused import must not disturb a cut-over, and one may end meanwhile.
+        checked_shards(server, deployment, request)
         self._is_repeat = deployment.resume()
         for shard in checked_shards(server, deployment, request):
             own = Deployment(deployment.seed, math.inf)
