@@ -1,5 +1,6 @@
 """Reads the keys of any server or cluster with SCAN and DUMP."""
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, TypeAlias
 
@@ -46,13 +47,17 @@ class KeyReader:
 
     def databases(self) -> dict[int, int]:
         """Return about how many keys each non-empty database has."""
-        counts: dict[int, int] = {}
+        counts: Counter[int] = Counter()
         for shard in self._shards:
-            self._run(shard.address, [(b"DBSIZE",)])  # a follower catches up for it, not for INFO
-            for name, value in self.server.info(shard.address, "keyspace").items():
-                if name.startswith("db") and (keys := int(parse_info_value(value)["keys"])):
-                    counts[int(name[2:])] = counts.get(int(name[2:]), 0) + keys
-        return counts
+            # Unlike INFO, DBSIZE waits for a follower to catch up, and for a partition's new leader.
+            (size,) = self._run(shard.address, [(b"DBSIZE",)])
+            listed = {
+                int(name[2:]): int(parse_info_value(value)["keys"])
+                for name, value in self.server.info(shard.address, "keyspace").items()
+                if name.startswith("db")
+            }
+            counts.update(listed | {self._db: size})
+        return {db: keys for db, keys in counts.items() if keys}
 
     def select(self, db: int) -> None:
         """Select the database for the calls below. One that the server lacks is empty."""

@@ -102,11 +102,11 @@ class Deployment:
         """Return the (database, key) of all keys."""
         found = set()
         for port in self.ports:
-            for line in self.call("INFO", "keyspace", port=port).decode().splitlines()[1:]:
-                if line.startswith("db"):
-                    db = int(line[2:].partition(":")[0])
-                    with self.connect(port, db) as client:
-                        found |= {(db, key) for key in _checked([client.call("KEYS", "*")])[0]}
+            lines = self.call("INFO", "keyspace", port=port).decode().splitlines()
+            listed = [int(line[2:].partition(":")[0]) for line in lines if line.startswith("db")]
+            for db in {0, *listed}:  # INFO omits a share of KEYS that another node leads
+                with self.connect(port, db) as client:
+                    found |= {(db, key) for key in _checked([client.call("KEYS", "*")])[0]}
         return found
 
     def state(self, shift_ms=0):

@@ -12,7 +12,7 @@ SAMPLED_KEYS_MIN: Final = 8  # of one partition
 
 
 def keyspace_fields(node: Node) -> dict[str, object]:
-    """Return the key counts of DBSIZE, and the estimated mean TTL in milliseconds."""
+    """Return the key counts of the reported replicas, and the estimated mean TTL in milliseconds."""
     keys: Counter[int] = Counter()
     expires: Counter[int] = Counter()
     total_ttl_ms: Counter[int] = Counter()
