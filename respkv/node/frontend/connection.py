@@ -589,6 +589,7 @@ class Connection(Dispatcher):
         waiting = self._waiting
         if waiting is not None and argvs:
             waiting.append((argvs, b"".join(map(encode_command, argvs))))
+            self._is_deferred = True
 
     def push(self, message: bytes) -> None:
         """Send an out-of-band message, such as a pub/sub message or an invalidation."""

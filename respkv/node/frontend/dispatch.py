@@ -292,6 +292,7 @@ class Dispatcher(Session):
             if command is not None and command.subcommands and len(argv) > 1:
                 command = command.subcommands.get(argv[1].upper())
             node.count_rejected(command)
+            self._end_caching(b"" if command is None else command.name)
             node.router.answer(self, error)
             return
         self._count(command, 1)
@@ -314,7 +315,6 @@ class Dispatcher(Session):
     def _run_monitored(self, command: Command, argv: Argv) -> None:
         """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""
         monitors, queued = self.node.monitors, self.transaction
-        self._is_deferred = False
         self._run(command, argv)
         if self._is_deferred or (queued is not None and self.transaction is not None):
             return
@@ -326,6 +326,7 @@ class Dispatcher(Session):
     def _run(self, command: Command, argv: Argv) -> None:
         """Run or queue one command that has passed all checks."""
         node, name, transaction = self.node, command.name, self.transaction
+        self._is_deferred = False
         if name == b"EXEC":
             if self.multi.runs_alone and not node.router.is_idle(self):
                 self._wait_until_answered(command, argv)
@@ -346,6 +347,11 @@ class Dispatcher(Session):
             self._run_on_connection(command, argv)
         else:
             self._submit(command, argv)
+        if not self._is_deferred:
+            self._end_caching(name)
+
+    def _end_caching(self, name: bytes) -> None:
+        """End CLIENT CACHING after a command has run or was refused, unless that is CLIENT too."""
         if self.tracking is not None and self.transaction is None and name[:7] != b"CLIENT|":
             self.tracking.caching = False
 
@@ -412,7 +418,6 @@ class Dispatcher(Session):
         """Put a command back, so that `resume` dispatches it as if it had just arrived."""
         self.node.command_stats.call(command.display_name, -1)
         self.wait_with([argv])
-        self._is_deferred = True
 
     # --- blocking commands -------------------------------------------------------------------
 

@@ -45,6 +45,10 @@ TRACKING: list[tuple[str, list[Any], int, int]] = [
     ("OPTIN", ["CLIENT CACHING YES", "MULTI", NOTHING, "GET k", "EXEC"], 0, 1),
     ("OPTOUT", ["CLIENT CACHING NO", GET], 0, 0),
     ("OPTOUT", ["CLIENT CACHING NO", NOTHING, GET], 0, 1),
+    ("OPTOUT", ["CLIENT CACHING NO", "GET", GET], 0, 1),
+    ("OPTOUT", ["CLIENT CACHING NO", "UNKNOWN", GET], 0, 1),
+    ("OPTIN", ["CLIENT CACHING YES", "GET", GET], 0, 0),
+    ("OPTIN", ["CLIENT CACHING YES", "CLIENT SETNAME", GET], 0, 1),
 ]
 
 
