@@ -34,6 +34,9 @@ FILLS: dict[str, Fill] = {
     "list": lambda key, at: [b"RPUSH", key, fresh(b"value:%08d" % at)],
     "set": lambda key, at: [b"SADD", key, fresh(b"value:%08d" % at)],
     "zset": lambda key, at: [b"ZADD", key, b"%d" % at, fresh(b"value:%08d" % at)],
+    "flags": lambda key, at: [b"HSET", key, fresh(b"field:%08d" % at), b"1"],
+    "documents": lambda key, at: [b"HSET", key, fresh(b"field:%08d" % at), b"%200d" % at],
+    "tokens": lambda key, _: [b"RPUSH", key, b"1"],
     "stream": lambda key, at: [
         b"XADD", key, b"%d-1" % (at + 1), b"field", fresh(b"value:%08d" % at)
     ],

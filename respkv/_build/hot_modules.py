@@ -46,7 +46,7 @@ OTHERS = {
     "keyspace/rdb/": ("primitives",),
     "keyspace/types/": (
         *("encoding_limits", "feed", "field_deadlines", "hash", "list", "list_block", "set"),
-        *("stream", "stream_node", "values", "zset", "zset_index"),
+        *("memory_estimate", "stream", "stream_node", "values", "zset", "zset_index"),
     ),
     "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),

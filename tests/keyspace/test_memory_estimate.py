@@ -1,4 +1,4 @@
-"""The memory estimate behind `maxmemory` is within 25 % of the process's actual growth."""
+"""The memory estimate behind `maxmemory` is within 15 % of the process's actual growth."""
 
 import subprocess
 import sys
@@ -9,8 +9,9 @@ pytestmark = pytest.mark.system
 
 # Type, elements per value, total elements. The totals dwarf the memory that Python had free before.
 CASES = ["string 64 100000", "deadline 64 100000"]
+CASES += ["flags 40 200000", "documents 1 30000", "tokens 50 600000", "set 40 200000"]
 for kind in ("hash", "list", "set", "zset", "stream"):
-    CASES += [f"{kind} 8 100000", f"{kind} 100000 400000"]
+    CASES += [f"{kind} 8 400000", f"{kind} 100000 400000"]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -22,4 +23,4 @@ def test_estimate_is_close_to_process_growth(case: str) -> None:
         check=True,
     )
     percent = float(run.stdout.split()[-2])
-    assert 75 <= percent <= 125, run.stdout
+    assert 85 <= percent <= 115, run.stdout

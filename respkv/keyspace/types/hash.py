@@ -10,10 +10,10 @@ from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
+from respkv.keyspace.types.memory_estimate import strings_overhead
 from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container, Value
 
-ENTRY_BYTES: Final = 180  # measured: two bytes objects, a slot in a dict, an int, two list slots
-HASH_BYTES: Final = 250  # an empty one
+HASH_BYTES: Final = 420  # an empty one
 EXPIRING_CODE: Final = 6  # of a dump that ends with the deadlines, u64 for each field
 
 
@@ -133,7 +133,8 @@ class Hash(Container):
         return hash_encoding(self.peak_entries, self.peak_item_bytes, limits)
 
     def memory_bytes(self) -> int:
-        size = HASH_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.values)
+        size = HASH_BYTES + self.payload_bytes + self.fields.overhead_bytes()
+        size += strings_overhead(self.values, are_distinct=False)
         return size if self.deadlines is None else size + self.deadlines.memory_bytes()
 
     def copy(self) -> "Hash":

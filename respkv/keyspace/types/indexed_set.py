@@ -3,6 +3,8 @@
 from collections.abc import MutableSequence
 from typing import Final, TypeVar
 
+from respkv.keyspace.types.memory_estimate import positions_bytes, strings_overhead
+
 Item = TypeVar("Item")
 
 BULK: Final = 16  # items; adding this many together is faster than one by one
@@ -87,6 +89,10 @@ class IndexedSet:
         if position < len(items):
             items[position] = last
             positions[last] = position
+
+    def overhead_bytes(self) -> int:
+        """Return the estimated memory besides the bytes of the items."""
+        return positions_bytes(len(self.items)) + strings_overhead(self.items, are_distinct=True)
 
     def copy(self) -> "IndexedSet":
         """Return an independent copy."""

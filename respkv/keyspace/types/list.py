@@ -8,6 +8,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_parts
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
+from respkv.keyspace.types.memory_estimate import SLOT_BYTES
 from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, Container
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
@@ -296,7 +297,9 @@ class List(Container):
         return b"quicklist"
 
     def memory_bytes(self) -> int:
-        items = self._packed_items + LOOSE_ITEM_BYTES * (self.count - self._packed_items)
+        are_shared = self.payload_bytes <= self.count  # by the interpreter, up to one byte
+        loose_bytes = SLOT_BYTES if are_shared else LOOSE_ITEM_BYTES
+        items = self._packed_items + loose_bytes * (self.count - self._packed_items)
         return LIST_BYTES + BLOCK_BYTES * len(self._blocks) + items + self.payload_bytes
 
     def unpacked_bytes(self) -> int:

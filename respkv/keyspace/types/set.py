@@ -10,8 +10,7 @@ from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet
 from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
 
-MEMBER_BYTES: Final = 125  # measured: a bytes object, a slot in a dict, an int, a list slot
-SET_BYTES: Final = 120  # an empty one
+SET_BYTES: Final = 320  # an empty one
 DIGITS_MAX: Final = 19  # of a 64-bit integer
 INT64_END: Final = 1 << 63
 DUMP_HEADER: Final = Struct("<II?")
@@ -125,7 +124,7 @@ class Set(Container):
         return set_encoding(self.peak_entries, self.only_integers, limits)
 
     def memory_bytes(self) -> int:
-        return SET_BYTES + self.payload_bytes + MEMBER_BYTES * len(self)
+        return SET_BYTES + self.payload_bytes + self.members.overhead_bytes()
 
     def copy(self) -> "Set":
         other = Set()

@@ -12,9 +12,8 @@ from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
 from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 
-# Measured: a bytes object, a slot in a dict, an int, four slots.
-ENTRY_BYTES: Final = 165
-ZSET_BYTES: Final = 850  # an empty one
+ENTRY_BYTES: Final = 28  # a score, and an entry in the score index
+ZSET_BYTES: Final = 1_180  # an empty one
 SCANNED_SHARE: Final = 8  # looking a member up costs about as much as comparing this many
 
 
@@ -156,7 +155,8 @@ class ZSet(Container):
         return zset_encoding(self.peak_entries, self.peak_member_bytes, limits)
 
     def memory_bytes(self) -> int:
-        return ZSET_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.members.items)
+        entries = self.members.overhead_bytes() + ENTRY_BYTES * len(self.members.items)
+        return ZSET_BYTES + self.payload_bytes + entries
 
     def copy(self) -> "ZSet":
         other = ZSet()
