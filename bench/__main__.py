@@ -186,6 +186,13 @@ def main() -> int:
         help=f"duration of one measurement (default: {DEFAULT_SECONDS}; an application workload "
         "runs until the servers have taken a snapshot, but at most for --minutes)",
     )
+    parser.add_argument(
+        "--log-share",
+        type=float,
+        default=1,
+        help="shorten application runs: each server takes its snapshot after this share of its "
+        "default log size, such as 0.25",
+    )
     parser.add_argument("--faults", type=int, default=50, help="number of faults of each kind")
     parser.add_argument(
         "--minutes", type=float, default=10, help="duration of each long cluster run"
@@ -215,6 +222,7 @@ def main() -> int:
             arguments.rounds, arguments.seconds or DEFAULT_SECONDS, arguments.faults,
             arguments.minutes, random.Random(arguments.seed), _log_progress,
             arguments.workloads, until_snapshot=arguments.seconds is None,
+            log_share=arguments.log_share,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

@@ -20,6 +20,8 @@ SOURCE = Path(__file__).with_name("replay.c")
 WARM_UP_SHARE = 0.2  # of the measured time
 WARM_UP_SECONDS_MAX = 2
 POLL_SECONDS = 0.25
+RESPKV_THRESHOLD = b"snapshot-log-bytes", 128 << 20
+PEER_THRESHOLD = b"auto-aof-rewrite-min-size", 64 << 20
 
 
 class Measurement(NamedTuple):
@@ -77,6 +79,14 @@ def replay(
 def flush(nodes: RespNodes) -> None:
     """Delete all keys."""
     _send(set(nodes.slot_leaders()), [[b"FLUSHALL", b"SYNC"]])
+
+
+def scale_snapshot_threshold(nodes: RespNodes, is_redis: bool, share: float) -> None:
+    """Make the nodes take a snapshot after a share of the log size that triggers one by default."""
+    option, size = PEER_THRESHOLD if is_redis else RESPKV_THRESHOLD
+    _send(
+        [node.port for node in nodes.nodes], [[b"CONFIG", b"SET", option, b"%d" % (size * share)]]
+    )
 
 
 def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bool) -> Measurement:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from bench.applications.driver import Measurement, flush, replay
+from bench.applications.driver import Measurement, flush, replay, scale_snapshot_threshold
 from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.units import Prepared, prepare_recorded, prepare_synthetic
 from bench.applications.workloads import WORKLOADS
@@ -103,6 +103,8 @@ def _take_turns(bench: Bench, mode: Mode, builds: list[Build], plans: list[_Plan
             home = stack.enter_context(cluster_directory(bench.scratch))
             deployments[build] = (mode.peer if build.is_redis else mode.respkv)(build, home)
             stack.enter_context(running_nodes(deployments[build]))
+            if bench.log_share != 1:
+                scale_snapshot_threshold(deployments[build], build.is_redis, bench.log_share)
         for plan in plans:
             for build, nodes in deployments.items():
                 plan.add(build, nodes, _measure(bench, nodes, plan))
