@@ -116,6 +116,8 @@ FAULTS = (
     "messages late",
 )
 MANY_SEEDS = 100  # with at least this many seeds, an event that never occurred is a failure
+# An event that occurs once in a hundred seeds is absent from a third of the runs of that length.
+SEEDS_FOR_RARE = {"blocked calls served before unblock": 1_000}
 
 
 class Totals:
@@ -153,7 +155,7 @@ class Totals:
         found = [
             f"not covered: {name} (the count is zero)"
             for name in MUST_HAPPEN
-            if not self.counts.get(name)
+            if not self.counts.get(name) and self.seeds >= SEEDS_FOR_RARE.get(name, 0)
         ]
         if self.counts.get("healthy ok", 0) < self.counts.get("healthy not ok", 0):
             found.append("fewer than half of the operations succeeded after healing")
