@@ -14,6 +14,7 @@ assert respkv.is_compiled == (os.environ["RESPKV_COMPILED"] == "yes"), "nothing 
 from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
@@ -47,9 +48,9 @@ for index in range(1, 20_001):
     chosen = commands(rng)
     payload = b"".join(encode_command(chosen[rng.below(len(chosen))]) for _ in range(3))
     apply_entry(keyspace, Entry(1, index, 1_700_000_000_000 + 20 * index, payload))
-print(keyspace.digest().hex())
-copy = Keyspace.load(keyspace.dump())
-assert copy.digest() == keyspace.digest()
+print(state_digest(keyspace).hex())
+copy = load_state(dump_state(keyspace))
+assert state_digest(copy) == state_digest(keyspace)
 """
 
 

@@ -17,7 +17,8 @@ from typing import Final
 
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshot_format import Digest
+from respkv.keyspace.snapshots.chunk_format import Digest
+from respkv.keyspace.snapshots.state import dump_state, state_digest
 from respkv.replica.apply.replay import apply_entry
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
@@ -100,9 +101,9 @@ def snapshot_digest(leader: Leader) -> str:
     keyspace = Keyspace()
     for entry in leader.log:
         apply_entry(keyspace, entry)
-    assert keyspace.digest() == leader.keyspace.digest(), "the log leads to another state"
+    assert state_digest(keyspace) == state_digest(leader.keyspace), "the log leads to another state"
     digest = Digest()
-    for chunk in keyspace.dump():
+    for chunk in dump_state(keyspace):
         digest.add(chunk)
     return digest.value().hex()
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from respkv.commands.strings import get, set_
 from respkv.commands.table import resolve
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state
 
 KEYS = 1_000_000
 VALUE = b"x" * 64
@@ -99,10 +100,10 @@ def main() -> None:
     handlers(keyspace, KEYS)
     gc.freeze()
     started = time.perf_counter()
-    chunks = list(keyspace.dump())
+    chunks = list(dump_state(keyspace))
     print(f"dump     {time.perf_counter() - started:6.2f} s, {sum(map(len, chunks)) >> 20} MiB")
     started = time.perf_counter()
-    Keyspace.load(chunks)
+    load_state(chunks)
     print(f"load     {time.perf_counter() - started:6.2f} s")
     started = time.perf_counter()
     keyspace.flush_all()

@@ -40,10 +40,11 @@ OTHERS = {
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("progress", "raft", "read_rounds", "ready"),
     ),
-    "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
+    "keyspace/": ("blocked", "iteration", "packing", "slots"),
     "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
     "keyspace/rdb/": ("primitives",),
+    "keyspace/snapshots/": ("chunk_format",),
     "keyspace/types/": (
         *("encoding_limits", "feed", "field_deadlines", "hash", "list", "list_block", "set"),
         *("memory_estimate", "stream", "stream_node", "values", "zset", "zset_index"),

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from respkv.entry import COMMANDS, VOID, Entry
-from respkv.keyspace.snapshot_format import read_clock_offset, read_header
+from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_header
 
 _CLOCK_COMMAND: Final = b"*2\r\n$12\r\nRESPKV.CLOCK\r\n"  # always an entry of its own
 

@@ -6,6 +6,7 @@ from respkv.commands.streams.feed import recheck_waiting_readers
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
 from respkv.keyspace.cluster_wide.versioned import PUT
+from respkv.keyspace.eviction import evict_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK
 
@@ -48,7 +49,7 @@ def evict(keyspace: Keyspace, argv: Argv) -> int:
     Arguments: the database, then each key with the modification counter that the leader saw.
     """
     keyspace.imports.note_eviction()
-    return keyspace.evict(int(argv[1]), argv[2::2], [int(counter) for counter in argv[3::2]])
+    return evict_keys(keyspace, int(argv[1]), argv[2::2], [int(counter) for counter in argv[3::2]])
 
 
 @command(name="RESPKV.POPULATE", arity=4, flags=WRITE | INTERNAL, group="internal")

@@ -1,7 +1,7 @@
 """DEBUG DIGEST and DIGEST-VALUE as Redis computes them, so that both servers can be compared.
 
 As in debug.c of Redis 7.0: SHA-1 throughout; ordered parts are mixed in, unordered ones are
-combined by XOR. Our own `Keyspace.digest()` covers more, the order of unordered types included.
+combined by XOR. Our own `state_digest` covers more, the order of unordered types included.
 """
 
 from collections.abc import Callable

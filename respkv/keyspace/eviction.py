@@ -1,4 +1,4 @@
-"""`maxmemory` eviction: chooses victim keys by sampling, as Redis does.
+"""`maxmemory` eviction: chooses victim keys by sampling, as Redis does, and removes them.
 
 Only the leader chooses, from its own LRU/LFU data. It then logs the keys in RESPKV.EVICT.
 """
@@ -7,6 +7,7 @@ from typing import Final
 
 from respkv.clock import Rng
 from respkv.keyspace.database import Database
+from respkv.keyspace.event_classes import EVICTED
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import memory_of
 
@@ -53,6 +54,29 @@ def choose_victims(
         chosen.append((db, key))
         wanted_bytes -= memory_of(key, keyspace.databases[db].values[key])
     return chosen
+
+
+def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[int]) -> int:
+    """Evict the keys of `db` whose modification counters still match; return how many.
+
+    A change to another key that shares the counter also spares a key; the next eviction round
+    then picks other keys.
+    """
+    selected_db = keyspace.db_index
+    keyspace.select(db)
+    unchanged = [
+        key
+        for key, counter in zip(keys, counters, strict=True)
+        if key in keyspace.database.values and keyspace.counter(db, key) == counter
+    ]
+    used_bytes = keyspace.database.used_bytes
+    for key in unchanged:
+        if keyspace.delete(key):
+            keyspace.notify(EVICTED, b"evicted", key)
+    keyspace.evicted_bytes += used_bytes - keyspace.database.used_bytes
+    keyspace.evicted += len(unchanged)
+    keyspace.select(selected_db)
+    return len(unchanged)
 
 
 def sum_keys(keyspace: Keyspace) -> int:

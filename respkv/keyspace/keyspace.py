@@ -1,18 +1,18 @@
 """The replicated state of one partition: databases, log time and modification counters.
 
 Commands read it at any time, and change it only while `applying` a log entry (see `begin_entry`).
-The state is deterministic: equal logs give an equal `digest()` on every machine.
+The state is deterministic: equal logs give an equal `state_digest` on every machine.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 from zlib import crc32
 
 from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.entry import SEMANTICS
-from respkv.errors import InvariantViolation, LogTimeBehind
-from respkv.keyspace import packing, snapshot_format
+from respkv.errors import LogTimeBehind
+from respkv.keyspace import packing
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
@@ -21,15 +21,13 @@ from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
-from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, HASH, KEY_MISS, NEW
+from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
-from respkv.keyspace.strings.digests import StringHasher
-from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.types.hash import Hash
@@ -40,13 +38,11 @@ from respkv.keyspace.types.memory_estimate import (
     KEYSPACE_BYTES,
 )
 from respkv.keyspace.types.values import Container, Value
-from respkv.steps import Steps, finish
 
 # From this version on, a flush or swap bumps only the affected keys' counters, not all counters.
 FLUSH_PER_KEY_SEMANTICS: Final = 2
 # From this version on, WATCH compares deadlines, and removing an expired key is not a change.
 WATCH_EXPIRY_SEMANTICS: Final = 4
-SHARED_STRINGS_SEMANTICS: Final = 4  # from this version on, snapshots may have T and L chunks
 # From this version on, a write expires a key before it replaces it, and RESPKV.EXPIRE exists.
 PROMPT_EXPIRY_SEMANTICS: Final = 5
 
@@ -146,22 +142,22 @@ class Keyspace:
         self.may_block = True
         if self.blocked.by_id or self.blocked.answered:
             self.blocked.begin_entry(term)
-        if self._database.unpacked_lately:  # bounds them also where no node runs, as in replay
-            packing.pack_surplus(self._database, packing.UNPACKED_MAX, packing.UNPACKED_MAX)
+        if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
+            packing.pack_surplus(self.database, packing.UNPACKED_MAX, packing.UNPACKED_MAX)
         self.select(0)
 
     def select(self, db: int) -> None:
         """Select database `db` for the calls below."""
         if len(self._uncounted) > UNCOUNTED_MAX:
-            self._database.count_changed()
-        if db != self.db_index or self.databases[db] is not self._database:
+            self.database.count_changed()
+        if db != self.db_index or self.databases[db] is not self.database:
             self._use(db)
 
     def _use(self, db: int) -> None:
         database = self.databases[db]
         self.db_index: int = db
         # Cache the selected database's containers as attributes: saves 20 ns per command.
-        self._database: Database = database
+        self.database: Database = database
         self._values: dict[bytes, Value] = database.values
         self._keys: list[bytes] = database.keys
         self._deadlines: Deadlines = database.deadlines
@@ -210,7 +206,7 @@ class Keyspace:
         if not self.applying:
             self.hits += 1
         if self.accesses is not None:
-            self.accesses.touch(self._database.accesses, key, self.leader_ms)
+            self.accesses.touch(self.database.accesses, key, self.leader_ms)
         return value
 
     def lookup_any_form(self, key: bytes) -> Value | None:
@@ -236,7 +232,7 @@ class Keyspace:
 
     def unpack(self, key: bytes, value: Packed) -> Container:
         """Replace the packed value at `key` by its unpacked form, and return that."""
-        return packing.unpack(self._database, key, value)
+        return packing.unpack(self.database, key, value)
 
     def peek(self, key: bytes) -> Value | None:
         """Like `lookup`, but without updating the key's LRU/LFU data."""
@@ -275,26 +271,26 @@ class Keyspace:
         growth = len(value) if type(value) is bytes else 0
         if old is None:
             self.notify(NEW, b"new", key)
-            self._database.positions.append(key)
+            self.database.positions.append(key)
             growth += KEY_BYTES + len(key)
         else:
             if type(old) is bytes:
                 growth -= len(old)
             elif old is not value:
-                self._database.discount(key, old)
+                self.database.discount(key, old)
                 self._release(old)
             if self._deadlines.count and not keeps_deadline:
                 self._deadlines.remove(key)
         if growth:
-            self._database.used_bytes += growth
+            self.database.used_bytes += growth
             if growth < -HUGE_BYTES and type(old) is bytes:
                 self._lazy_free.add_value(old)
         if type(value) is not bytes:
-            self._database.count(key, value)
+            self.database.count(key, value)
         self._values[key] = value
         self._count_change(key)
         if self.accesses is not None and (old is None or is_access):
-            self.accesses.touch(self._database.accesses, key, self.leader_ms)
+            self.accesses.touch(self.database.accesses, key, self.leader_ms)
         if self.changed is not None:
             self.changed.append(key)
         if self._blocked_keys:
@@ -365,7 +361,7 @@ class Keyspace:
 
     def _unlink(self, key: bytes, has_expired: bool = False) -> Value:
         value = self._values.pop(key)
-        database = self._database
+        database = self.database
         database.used_bytes -= KEY_BYTES + len(key)
         if type(value) is bytes:
             database.used_bytes -= len(value)
@@ -544,70 +540,6 @@ class Keyspace:
         """Return the number of keys, with expired ones that were not removed yet."""
         return len(self._keys)
 
-    def random_key(self) -> bytes | None:
-        """Return any key, None when there is none that has not expired."""
-        rng = self.rng()
-        for _ in range(100):
-            if not self._keys:
-                return None
-            key = self._keys[rng.below(len(self._keys))]
-            if self.contains(key):
-                return key
-        return next((key for key in list(self._keys) if self.contains(key)), None)
-
-    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Return the next cursor (0: done) and about `count` keys, without expired ones.
-
-        A cursor is the number of positions still to visit. Positions are walked downwards, so a
-        key that fills the gap of a removed one never moves from a position still to visit to one
-        already visited.
-        """
-        start, end = self._scanned(cursor, count)
-        found = self._keys[start:end]
-        found.reverse()
-        if self._database.may_have_expired(max(self.now_ms, self.leader_ms)):
-            found = [key for key in found if self.contains(key)]
-        return start, found
-
-    def scan_copied(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Like `scan` for a large `count`; expired keys are included, see `copy_keys`.
-
-        Raises:
-            LogTimeBehind: as `copy_keys`.
-        """
-        start, end = self._scanned(cursor, count)
-        found = self.copy_keys(start, end)
-        found.reverse()
-        return start, found
-
-    def _scanned(self, cursor: int, count: int) -> tuple[int, int]:
-        end = len(self._keys)
-        if 0 < cursor < end:
-            end = cursor
-        return max(end - count, 0), end
-
-    def all_keys(self) -> list[bytes]:
-        """Return every key that has not expired."""
-        if self._database.may_have_expired(max(self.now_ms, self.leader_ms)):
-            return [key for key in list(self._keys) if self.contains(key)]
-        return list(self._keys)
-
-    def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
-        """Return the keys at these positions, including those that have expired by log time.
-
-        `live` removes the expired ones.
-
-        Raises:
-            LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
-        """
-        if self.leader_ms > self.now_ms and self._database.may_have_expired(self.leader_ms):
-            raise LogTimeBehind
-        return self._keys[start:end]
-
-    def live(self, keys: list[bytes]) -> list[bytes]:
-        """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
-        return self._database.unexpired(keys, self.now_ms)
-
     def flush(self, db: int) -> int:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
         database = self.databases[db]
@@ -707,16 +639,16 @@ class Keyspace:
 
     def idle_ms(self, key: bytes) -> int:
         """Return the idle time of `key`; the first call starts LRU tracking."""
-        return self._tracker().idle_ms(self._database.accesses, key, self.leader_ms)
+        return self._tracker().idle_ms(self.database.accesses, key, self.leader_ms)
 
     def set_idle(self, key: bytes, idle_ms: int) -> None:
         """Set the idle time of `key`, and start LRU tracking for all keys."""
-        self._tracker().set_idle(self._database.accesses, key, idle_ms, self.leader_ms)
+        self._tracker().set_idle(self.database.accesses, key, idle_ms, self.leader_ms)
 
     def set_frequency(self, key: bytes, counter: int) -> None:
         """Set the LFU counter of `key`; ignored without an LFU policy."""
         if self.accesses is not None:
-            self.accesses.set_frequency(self._database.accesses, key, counter, self.leader_ms)
+            self.accesses.set_frequency(self.database.accesses, key, counter, self.leader_ms)
 
     def _tracker(self) -> AccessTracker:
         if self.accesses is None:
@@ -727,29 +659,7 @@ class Keyspace:
         """Return the LFU counter of `key`; -1 without an LFU policy."""
         if self.accesses is None or not self.accesses.counts:
             return -1
-        return self.accesses.frequency(self._database.accesses, key, self.leader_ms)
-
-    def evict(self, db: int, keys: list[bytes], counters: list[int]) -> int:
-        """Evict the keys of `db` whose modification counters still match; return how many.
-
-        A change to another key that shares the counter also spares a key; the next eviction round
-        then picks other keys.
-        """
-        selected_db = self.db_index
-        self.select(db)
-        unchanged = [
-            key
-            for key, counter in zip(keys, counters, strict=True)
-            if key in self._values and self.counter(db, key) == counter
-        ]
-        used_bytes = self._database.used_bytes
-        for key in unchanged:
-            if self.delete(key):
-                self.notify(EVICTED, b"evicted", key)
-        self.evicted_bytes += used_bytes - self._database.used_bytes
-        self.evicted += len(unchanged)
-        self.select(selected_db)
-        return len(unchanged)
+        return self.accesses.frequency(self.database.accesses, key, self.leader_ms)
 
     # --- the change feed ---------------------------------------------------------------------
 
@@ -768,12 +678,6 @@ class Keyspace:
             self.changed.append(self.feed.name)
         if self._blocked_keys:
             self.wake_readers(self.feed.name)
-
-    def _load_feed(self, chunk: bytes) -> None:
-        self.feed.load(chunk)
-        self.has_feed = self.feed.keep > 0
-        for call in self.blocked.by_id.values():  # their chunk comes first
-            self.feed.note_blocked(call.db, call.keys)
 
     # --- blocking commands -------------------------------------------------------------------
 
@@ -846,90 +750,3 @@ class Keyspace:
     def _live_keys(self, db: int) -> list[bytes]:
         database = self.databases[db]
         return database.unexpired(database.keys, self.now_ms)
-
-    # --- snapshots and digests ---------------------------------------------------------------
-
-    def digest(self) -> bytes:
-        """Return a hash that is equal exactly if the states are equal (encodings aside)."""
-        digest = snapshot_format.Digest()
-        for chunk in self.digest_chunks():
-            digest.add(chunk)
-        return digest.value()
-
-    def digest_chunks(self) -> Iterator[bytes]:
-        """Return the chunks that the digest covers; nothing may change the keyspace meanwhile."""
-        yield from self._first_chunks()
-        hashes = StringHasher()
-        for db, database in enumerate(self.databases):
-            yield from snapshot_format.digest_chunks(db, database, hashes)
-
-    def dump(self) -> Iterator[bytes]:
-        """Return the state as chunks, each about 64 KiB or one large value.
-
-        Every node that knows the semantics of the last entry can load them.
-        Nothing may change the keyspace while the iterator is in use.
-        """
-        yield from self._first_chunks()
-        shared = SharedStrings() if self.semantics >= SHARED_STRINGS_SEMANTICS else None
-        for db, database in enumerate(self.databases):
-            yield from snapshot_format.database_chunks(db, database, shared)
-
-    def _first_chunks(self) -> Iterator[bytes]:
-        yield snapshot_format.header(self.now_ms, len(self.databases), self.counters)
-        if self.clock_offset_ms:
-            yield snapshot_format.clock_offset(self.clock_offset_ms)
-        if self.blocked.by_id:
-            yield self.blocked.dump()
-        if self.imports.is_used():
-            yield self.imports.dump()
-        yield from self.requests.dump()
-        if self.feed.name:
-            yield from snapshot_format.in_parts(self.feed.dump(), snapshot_format.PART_BYTES)
-        for state in (self.libraries, self.users, self.settings):
-            if state.version:
-                yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
-
-    @staticmethod
-    def load(chunks: Iterable[bytes]) -> "Keyspace":
-        """Rebuild a keyspace from exactly the chunks that `dump` returned.
-
-        Raises:
-            InvariantViolation: the chunks are not a snapshot, or their format is unknown.
-        """
-        return finish(Keyspace.load_incrementally(chunks))
-
-    @staticmethod
-    def load_incrementally(chunks: Iterable[bytes]) -> "Steps[Keyspace]":
-        """Like `load`, but incrementally: one chunk per step."""
-        keyspace: Keyspace | None = None
-        reader = snapshot_format.Reader([])
-        for chunk in chunks:
-            if keyspace is None:
-                now_ms, databases, counters = snapshot_format.read_header(chunk)
-                keyspace = Keyspace(databases)
-                keyspace.now_ms = keyspace.leader_ms = now_ms
-                keyspace.counters = counters
-                reader = snapshot_format.Reader(keyspace.databases)
-            elif joined := reader.join(chunk):
-                if joined[:1] == b"W":
-                    keyspace.blocked.load(joined)
-                elif joined[:1] == b"I":
-                    keyspace.imports.load(joined)
-                elif joined[:1] == b"R":
-                    keyspace.requests.load(joined)
-                elif joined[:1] == b"E":
-                    keyspace._load_feed(joined)
-                elif joined[:1] == b"O":
-                    keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
-                elif joined[:1] == b"F":
-                    keyspace.libraries.load(joined)
-                elif joined[:1] == b"U":
-                    keyspace.users.load(joined)
-                elif joined[:1] == b"G":
-                    keyspace.settings.load(joined)
-                else:
-                    reader.read(joined)
-            yield len(chunk)
-        if keyspace is None:
-            raise InvariantViolation("the snapshot is empty")
-        return keyspace

@@ -8,8 +8,8 @@ import os
 import sys
 
 import respkv.commands  # noqa: F401 - registers the value types
-from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.file_writer import REDIS, RdbWriter
+from respkv.keyspace.snapshots.state import load_state
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import read_snapshot, snapshots
 from respkv.system import system
@@ -20,7 +20,7 @@ def main(server: str, directory: str, content: str) -> None:
     gc.disable()
     system.volunteer_for_oom_kill()
     fs = RealFileSystem()
-    keyspace = Keyspace.load(read_snapshot(fs, directory, snapshots(fs, directory, 0)[-1].name))
+    keyspace = load_state(read_snapshot(fs, directory, snapshots(fs, directory, 0)[-1].name))
     with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
         writer = RdbWriter(file, REDIS)
         writer.add_libraries(keyspace)

@@ -23,6 +23,7 @@ from respkv.errors import (
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry
@@ -749,8 +750,8 @@ class Replica(WritePath):
             InvariantViolation: the loaded keyspace has a different digest.
         """
         old = self.keyspace
-        keyspace = Keyspace.load(list(old.dump()))
-        if keyspace.digest() != old.digest():
+        keyspace = load_state(list(dump_state(old)))
+        if state_digest(keyspace) != state_digest(old):
             raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")
         keyspace.changed = old.changed
         keyspace.inherit_from(old)

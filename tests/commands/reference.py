@@ -15,6 +15,7 @@ from respkv.entry import SEMANTICS, Entry
 from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.replica.apply.replay import apply_entry
 from respkv.scripts.preemption import Run
@@ -233,13 +234,13 @@ class Ours:
             return encode(self._run_script(command, argv), resp)
         keyspace.applying = bool(command.flags & WRITE)
         keyspace.may_block = False  # there is no client to block
-        before = keyspace.digest() if self._proves and keyspace.size() < 100 else b""
+        before = state_digest(keyspace) if self._proves and keyspace.size() < 100 else b""
         expired = keyspace.expired
         try:
             reply = command.handler(keyspace, argv)
         except CommandError as error:
             if before and keyspace.expired == expired:  # looking up an expired key removes it
-                assert keyspace.digest() == before, f"{argv} failed and changed the keyspace"
+                assert state_digest(keyspace) == before, f"{argv} failed and changed the keyspace"
             reply = error
         assert keyspace.db_index == self._db, f"{argv} left another database selected"
         keyspace.applying = False
@@ -261,11 +262,11 @@ class Ours:
 
     def check_replicas(self) -> None:
         """Check that the leader, the follower and a snapshot of the follower have equal digests."""
-        digest = self.keyspace.digest()
+        digest = state_digest(self.keyspace)
         self._follower.begin_entry(1, self._index, self.keyspace.now_ms)
-        assert self._follower.digest() == digest
-        self._follower = _with_other_options(Keyspace.load(list(self._follower.dump())))
-        assert self._follower.digest() == digest
+        assert state_digest(self._follower) == digest
+        self._follower = _with_other_options(load_state(list(dump_state(self._follower))))
+        assert state_digest(self._follower) == digest
 
     def _run_script(self, command: Command, argv: Argv) -> Reply:
         """Run a script as a leader does: once, replicating its effects to the follower."""

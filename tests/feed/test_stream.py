@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
 ON, OFF = "RESPKV.FEED ON __feed__ 10", "RESPKV.FEED OFF __feed__"
@@ -40,8 +40,8 @@ def cluster():
         yield cluster
         cluster.advance(0.5)
         keyspaces = [node.machine.node.replica.keyspace for node in cluster.nodes]
-        keyspaces.append(Keyspace.load(keyspaces[0].dump()))
-        assert len({keyspace.digest() for keyspace in keyspaces}) == 1
+        keyspaces.append(load_state(dump_state(keyspaces[0])))
+        assert len({state_digest(keyspace) for keyspace in keyspaces}) == 1
 
 
 def test_events_and_groups_survive_flushes_and_restarts(cluster):

@@ -5,9 +5,10 @@ import random
 import pytest
 
 from respkv.entry import SEMANTICS
-from respkv.keyspace.dump_digest import DumpDigest
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshot_format import in_parts
+from respkv.keyspace.snapshots.chunk_format import in_parts
+from respkv.keyspace.snapshots.dump_digest import DumpDigest
+from respkv.keyspace.snapshots.state import dump_state, state_digest
 from tests.keyspace.test_shared_strings import MIB, run
 
 SIZES = {0: 5, 10: 200, 64: 50, 512: 50, 513: 1, 70_000: 0.3, MIB: 0.1, MIB + 1: 0.1}  # weights
@@ -46,15 +47,15 @@ def test_long_and_shared_strings_do_not_change_the_digest(seed: int, semantics: 
     keyspace = mixed_keyspace(seed)
     keyspace.semantics = semantics
     digest = DumpDigest(keyspace)
-    for chunk in keyspace.dump():
+    for chunk in dump_state(keyspace):
         digest.add(chunk)
-    assert digest.value() == keyspace.digest()
+    assert digest.value() == state_digest(keyspace)
 
 
 def test_chunks_that_are_cut_into_parts_do_not_change_the_digest() -> None:
     keyspace = run(Keyspace(), [b"SET", b"k", bytes(100_000)], [b"SADD", b"set", b"member"])
     digest = DumpDigest(keyspace)
-    for chunk in keyspace.dump():
+    for chunk in dump_state(keyspace):
         for part in in_parts(chunk, 50_000):
             digest.add(part)
-    assert digest.value() == keyspace.digest()
+    assert digest.value() == state_digest(keyspace)

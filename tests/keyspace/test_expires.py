@@ -8,6 +8,7 @@ from respkv.keyspace import expires
 from respkv.keyspace.expires import WINDOW_BITS
 from respkv.keyspace.key_index import IN_DICT
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 
 
 def in_bucket_order(model: dict[bytes, int]) -> list[bytes]:
@@ -54,9 +55,9 @@ def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPat
                 del model[key]
             assert set(keyspace.databases[0].keys) == present
             assert keyspace.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
-    loaded = Keyspace.load(list(keyspace.dump()))
+    loaded = load_state(list(dump_state(keyspace)))
     assert loaded.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
-    assert loaded.digest() == keyspace.digest()
+    assert state_digest(loaded) == state_digest(keyspace)
 
 
 def test_just_expired_names_only_keys_of_the_current_window() -> None:

@@ -10,6 +10,7 @@ import respkv.commands  # noqa: F401  (declares the commands)
 from respkv.commands.table import WRITE, resolve_logged
 from respkv.errors import LogTimeBehind
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.wire.reply import encode
 from tests.harness.long_threshold import lowered_threshold
 
@@ -98,8 +99,8 @@ def test_commands_agree_with_a_model_and_a_reloaded_replica(size: int) -> None:
         if index % 25 == 0:
             with lowered_threshold(True):
                 check_reads(keyspace, b"a", model)
-            assert replica.digest() == keyspace.digest()
-            replica = Keyspace.load(list(replica.dump()))
+            assert state_digest(replica) == state_digest(keyspace)
+            replica = load_state(list(dump_state(replica)))
     keyspace.begin_entry(1, 250, now_ms + 100)
     call(keyspace, "RESPKV.SWEEP", 9_999)
     for key, hash_ in model.items():

@@ -6,8 +6,10 @@ import pytest
 
 from respkv.commands.strings import incr
 from respkv.errors import InvariantViolation, LogTimeBehind
+from respkv.keyspace.iteration import all_keys, random_key, scan_keys
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.types.values import type_name
 from tests.keyspace.boxes import Box
 
@@ -44,13 +46,13 @@ def test_read_of_an_expired_key_changes_nothing() -> None:
     keyspace.set_deadline(b"k", 1_500)
     keyspace.set_deadline(b"k", 999)
     keyspace.applying = False
-    before = keyspace.digest()
+    before = state_digest(keyspace)
     assert keyspace.lookup(b"k") is None
     assert not keyspace.contains(b"k")
-    assert keyspace.all_keys() == []
-    assert keyspace.random_key() is None
-    assert keyspace.scan(0, 10) == (0, [])
-    assert keyspace.digest() == before
+    assert all_keys(keyspace) == []
+    assert random_key(keyspace) is None
+    assert scan_keys(keyspace, 0, 10) == (0, [])
+    assert state_digest(keyspace) == before
     assert keyspace.size() == 1
 
 
@@ -66,9 +68,9 @@ def test_read_past_a_deadline_by_the_leader_clock_alone_waits_for_log_time() -> 
         with pytest.raises(LogTimeBehind):
             read(b"k")
     with pytest.raises(LogTimeBehind):
-        keyspace.scan(0, 10)
+        scan_keys(keyspace, 0, 10)
     with pytest.raises(LogTimeBehind):
-        keyspace.all_keys()
+        all_keys(keyspace)
     keyspace.begin_entry(1, 2, 2_001)
     assert keyspace.lookup(b"k") is None
 
@@ -225,7 +227,7 @@ def test_random_key_finds_the_only_key_that_has_not_expired() -> None:
     keyspace.set(b"k", b"v")
     at(2_000, keyspace)
     keyspace.applying = False
-    assert keyspace.random_key() == b"k"
+    assert random_key(keyspace) == b"k"
     assert keyspace.size() == 1_001
 
 
@@ -237,10 +239,10 @@ def test_dump_preserves_the_whole_state() -> None:
     keyspace.set(b"", b"")
     keyspace.store(15, b"k", b"v", 9_000)
     keyspace.set(b"large", b"x" * 1_000_000)
-    loaded = Keyspace.load(list(keyspace.dump()))
-    assert loaded.digest() == keyspace.digest()
+    loaded = load_state(list(dump_state(keyspace)))
+    assert state_digest(loaded) == state_digest(keyspace)
     assert loaded.now_ms == loaded.leader_ms == 5_000
-    assert loaded.all_keys() == keyspace.all_keys()
+    assert all_keys(loaded) == all_keys(keyspace)
     assert loaded.lookup(b"grown") == b"abc"
     box = loaded.lookup(b"box")
     assert isinstance(box, Box)
@@ -254,7 +256,7 @@ def test_chunks_are_small_except_for_large_values() -> None:
     keyspace = at(1)
     for number in range(10_000):
         keyspace.store(0, b"key%d" % number, b"x" * 50, 10_000 + number)
-    sizes = [len(chunk) for chunk in keyspace.dump()]
+    sizes = [len(chunk) for chunk in dump_state(keyspace)]
     assert max(sizes) < 70_000
     assert len(sizes) < 20
 
@@ -264,12 +266,12 @@ def test_chunks_are_small_except_for_large_values() -> None:
 )
 def test_invalid_dump_is_refused(chunks: list[bytes]) -> None:
     with pytest.raises(InvariantViolation):
-        Keyspace.load(chunks)
+        load_state(chunks)
 
 
 def test_a_chunk_of_an_unknown_kind_is_refused() -> None:
     with pytest.raises(InvariantViolation):
-        Keyspace.load([*Keyspace().dump(), b"Z"])
+        load_state([*dump_state(Keyspace()), b"Z"])
 
 
 def test_digests_differ_when_states_do() -> None:
@@ -282,7 +284,7 @@ def test_digests_differ_when_states_do() -> None:
                 keyspace.begin_entry(1, 2, 2_000)
             else:
                 keyspace.set(step.encode(), b"v")
-        return keyspace.digest()
+        return state_digest(keyspace)
 
     states = [state("a"), state("a", "b"), state("b", "a"), state("a", "deadline")]
     states += [state("a", "a"), state("a", "later"), state()]

@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 from respkv.commands.strings import set_
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lazyfree import HUGE_BYTES
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
 
 BLOCK = 4
@@ -78,7 +79,7 @@ def state(string: LongString | bytes) -> bytes:
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
     keyspace.set(b"k", string)
-    return keyspace.digest()
+    return state_digest(keyspace)
 
 
 def test_digest_does_not_depend_on_the_string_representation() -> None:

@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from respkv.keyspace import packing
-from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import IDLE_MS, KEYS_AT_ONCE, UNPACKED_MAX, pack_some
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.types.encoding_limits import Limits
 from tests.commands.recorded import COMMANDS
 from tests.commands.reference import Argv, Ours, split
@@ -81,7 +81,9 @@ def test_recorded_cases_reply_alike_and_leave_the_same_snapshot_in_either_form()
         if case.resp == 3:
             packed, unpacked = InOneForm(is_packed=True), InOneForm(is_packed=False)
             assert case.differences(packed) == case.differences(unpacked) == [], case.key
-            assert list(packed.keyspace.dump()) == list(unpacked.keyspace.dump()), case.key
+            assert list(dump_state(packed.keyspace)) == list(dump_state(unpacked.keyspace)), (
+                case.key
+            )
 
 
 LINES = {
@@ -129,9 +131,9 @@ def test_random_calls_around_the_bounds_do_the_same_in_any_form(kind: str) -> No
         limits.configure(lambda _: rng.choice((3, 6, 20, 512)))
         assert len({ours.call(argv) for ours in servers}) == 1, argv
         if number % 20 == 0:
-            dumps = [list(ours.keyspace.dump()) for ours in servers]
+            dumps = [list(dump_state(ours.keyspace)) for ours in servers]
             assert dumps[0] == dumps[1] == dumps[2], argv
-            assert Keyspace.load(dumps[0]).digest() == servers[0].keyspace.digest()
+            assert state_digest(load_state(dumps[0])) == state_digest(servers[0].keyspace)
 
 
 @pytest.mark.parametrize("kind", ADDING)
@@ -141,7 +143,7 @@ def test_common_commands_and_a_restart_leave_a_value_packed(kind: str) -> None:
     assert ours.is_packed()
     ours.run(UNPACKING[kind])
     assert not ours.is_packed()
-    ours.keyspace = Keyspace.load(list(ours.keyspace.dump()))
+    ours.keyspace = load_state(list(dump_state(ours.keyspace)))
     assert ours.is_packed()
 
 

@@ -3,7 +3,9 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from respkv.keyspace.iteration import scan_keys
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.keyspace.boxes import Box
 from tests.keyspace.test_key_index import record_count
 
@@ -79,13 +81,13 @@ def test_loaded_dump_behaves_exactly_like_the_original(
     for step in before:
         apply(original, step)
         check(original)
-    loaded = Keyspace.load(list(original.dump()))
-    assert loaded.digest() == original.digest()
+    loaded = load_state(list(dump_state(original)))
+    assert state_digest(loaded) == state_digest(original)
     loaded.applying = True
     loaded.select(original.db_index)
     for step in after:
         assert apply(loaded, step) == apply(original, step)
-    assert loaded.digest() == original.digest()
+    assert state_digest(loaded) == state_digest(original)
     check(loaded)
 
 
@@ -106,7 +108,7 @@ def test_scan_returns_every_key_that_is_present_throughout(
         if number < stable:
             keyspace.set(b"stable%d" % number, b"v")
     seen: set[bytes] = set()
-    cursor, found = keyspace.scan(0, count)
+    cursor, found = scan_keys(keyspace, 0, count)
     seen.update(found)
     changes = iter(changing)
     while cursor:
@@ -115,6 +117,6 @@ def test_scan_returns_every_key_that_is_present_throughout(
                 keyspace.set(b"changing%d" % number, b"v")
             else:
                 keyspace.delete(b"changing%d" % number)
-        cursor, found = keyspace.scan(cursor, count)
+        cursor, found = scan_keys(keyspace, cursor, count)
         seen.update(found)
     assert {b"stable%d" % number for number in range(stable)} <= seen

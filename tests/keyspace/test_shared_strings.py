@@ -7,8 +7,9 @@ import pytest
 
 from respkv import commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import resolve
-from respkv.keyspace import snapshot_format
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots import chunk_format
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.strings.long_string import LongString
 
 MIB = 1 << 20
@@ -70,12 +71,12 @@ def ends_of_empty_strings(keyspace: Keyspace) -> None:
 def test_dump_size_is_proportional_to_the_command_input(fill: Callable[[Keyspace], None]) -> None:
     keyspace = Keyspace()
     fill(keyspace)
-    chunks = list(keyspace.dump())
+    chunks = list(dump_state(keyspace))
     assert sum(map(len, chunks)) < 16 * MIB
-    loaded = Keyspace.load(chunks)
-    assert loaded.digest() == keyspace.digest()
+    loaded = load_state(chunks)
+    assert state_digest(loaded) == state_digest(keyspace)
     assert loaded.used_bytes() == keyspace.used_bytes()
-    again = list(loaded.dump())  # the loaded keyspace shares the strings too
+    again = list(dump_state(loaded))  # the loaded keyspace shares the strings too
     assert sum(map(len, again)) < 16 * MIB
 
 
@@ -90,28 +91,28 @@ def test_digest_depends_on_contents_and_not_on_representation() -> None:
     keyspaces = [contiguous, sparse, changed]
     for keyspace in keyspaces:
         keyspace.counters = contiguous.counters
-    assert len({keyspace.digest() for keyspace in keyspaces}) == 1
+    assert len({state_digest(keyspace) for keyspace in keyspaces}) == 1
     for number, at in enumerate([0, 70_000, size - 1]):
         run(sparse, [b"SETRANGE", b"k", b"%d" % at, b"%d" % number])
         run(contiguous, [b"SET", b"k", bytes(sparse.lookup(b"k"))])  # type: ignore[arg-type]
         sparse.counters = contiguous.counters
-        assert sparse.digest() == contiguous.digest() != changed.digest()
+        assert state_digest(sparse) == state_digest(contiguous) != state_digest(changed)
 
 
 def test_chunk_that_is_too_long_for_a_file_is_split() -> None:
     """Sizes in a snapshot have 32 bits, and a container may be larger."""
     keyspace = run(Keyspace(), [b"RPUSH", b"l", *[b"%d" % number for number in range(1_000)]])
-    header, *chunks = keyspace.dump()
-    cut = [part for chunk in chunks for part in snapshot_format.in_parts(chunk, 100)]
+    header, *chunks = dump_state(keyspace)
+    cut = [part for chunk in chunks for part in chunk_format.in_parts(chunk, 100)]
     assert max(map(len, cut)) <= 101
-    assert Keyspace.load([header, *cut]).digest() == keyspace.digest()
+    assert state_digest(load_state([header, *cut])) == state_digest(keyspace)
 
 
 def test_split_chunk_is_loaded_even_if_it_is_cut_before_a_plus_sign() -> None:
     keyspace = run(Keyspace(), [b"SET", b"k", b"a" * 150 + b"+" * 70])
-    header, chunk = keyspace.dump()
-    loaded = Keyspace.load([header, *snapshot_format.in_parts(chunk, 100)])
-    assert loaded.digest() == keyspace.digest()
+    header, chunk = dump_state(keyspace)
+    loaded = load_state([header, *chunk_format.in_parts(chunk, 100)])
+    assert state_digest(loaded) == state_digest(keyspace)
 
 
 def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
@@ -123,20 +124,20 @@ def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
         [b"SETRANGE", b"long", b"%d" % (2 * MIB), b"x"],
         *copies,
     )
-    assert {chunk[:1] for chunk in keyspace.dump()} == {b"H", b"T", b"S", b"L"}
+    assert {chunk[:1] for chunk in dump_state(keyspace)} == {b"H", b"T", b"S", b"L"}
     keyspace.begin_entry(1, keyspace.index + 1, 1, semantics=3)
-    chunks = list(keyspace.dump())
+    chunks = list(dump_state(keyspace))
     assert {chunk[:1] for chunk in chunks} == {b"H", b"S"}
-    assert Keyspace.load(chunks).digest() == keyspace.digest()
+    assert state_digest(load_state(chunks)) == state_digest(keyspace)
 
 
 def test_loaded_list_of_equal_items_takes_little_memory() -> None:
     count = 100_000
     keyspace = run(Keyspace(), [b"RPUSH", b"l", *[b"number 7"] * count, b"end"])
-    chunks = list(keyspace.dump())
+    chunks = list(dump_state(keyspace))
     tracemalloc.start()
-    loaded = Keyspace.load(chunks)
+    loaded = load_state(chunks)
     allocated = tracemalloc.get_traced_memory()[0]
     tracemalloc.stop()
-    assert loaded.digest() == keyspace.digest()
+    assert state_digest(loaded) == state_digest(keyspace)
     assert allocated < 20 * count

@@ -8,6 +8,7 @@ import sys
 
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.wal import Wal
@@ -88,4 +89,4 @@ def read(fs: FileSystem, directory: str) -> tuple[Wal, Keyspace]:
 
 if __name__ == "__main__":
     write(sys.argv[1])
-    print(read(RealFileSystem(), sys.argv[1])[1].digest().hex())
+    print(state_digest(read(RealFileSystem(), sys.argv[1])[1]).hex())

@@ -7,6 +7,7 @@ from zlib import crc32
 import pytest
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment
@@ -43,7 +44,7 @@ def test_a_log_of_format_1_gives_the_state_its_writer_had(directory: str) -> Non
     assert value(keyspace, 1, b"in one") == b"18"
     assert value(keyspace, 2, b"in two") == b"a\r\nb18"
     assert value(keyspace, 0, b"deadline:1") is None
-    assert keyspace.digest().hex() == DIGEST
+    assert state_digest(keyspace).hex() == DIGEST
     wal.close()
 
 

@@ -8,6 +8,7 @@ from respkv.commands.table import resolve
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.payload import seal
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
@@ -22,7 +23,7 @@ def applied(keyspace, time_ms, *argvs, semantics=5):
     commands = [each.encode().split() if isinstance(each, str) else each for each in argvs]
     payload = b"".join(map(encode_command, commands))
     apply_entry(keyspace, Entry(1, time_ms, time_ms, payload, semantics=semantics))
-    return Keyspace.load(keyspace.dump())
+    return load_state(dump_state(keyspace))
 
 
 def test_repeated_late_and_early_batches_have_no_effect():

@@ -28,8 +28,8 @@ BUGS = [
     ),
     PlantedBug(
         "clock: snapshot omits the offset",
-        "keyspace/keyspace.py",
-        [("        if self.clock_offset_ms:\n", "        if False:\n")],
+        "keyspace/snapshots/state.py",
+        [("    if keyspace.clock_offset_ms:\n", "    if False:\n")],
         scenario="clock-correction",
     ),
     PlantedBug(

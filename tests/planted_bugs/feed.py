@@ -13,8 +13,8 @@ BUGS = [
     ),
     PlantedBug(
         "a snapshot turns the feed off",
-        "keyspace/keyspace.py",
-        [("self.has_feed = self.feed.keep > 0", "pass")],
+        "keyspace/snapshots/state.py",
+        [("keyspace.has_feed = keyspace.feed.keep > 0", "pass")],
         simulation=_FEED,
     ),
 ]

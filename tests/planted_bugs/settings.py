@@ -7,8 +7,8 @@ _TESTS = "tests/cluster/settings/"
 BUGS = [
     PlantedBug(
         "snapshot forgets the shared options",
-        "keyspace/keyspace.py",
-        [("(self.libraries, self.users, self.settings)", "(self.libraries, self.users)")],
+        "keyspace/snapshots/state.py",
+        [("keyspace.users, keyspace.settings)", "keyspace.users)")],
         test=_TESTS + "test_restarts.py::test_snapshots_keep_the_options",
     ),
     PlantedBug(

@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 from respkv.clock import SeededRng
 from respkv.entry import COMMANDS, NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.replica.apply.replay import apply_entry
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
@@ -24,13 +25,13 @@ def test_a_snapshot_preserves_blocked_calls() -> None:
     original = Keyspace()
     apply(original, 1, 1, "BLPOP k other 0", "SELECT 1", "BLMOVE k t LEFT RIGHT 5", "SET s v")
     apply(original, 1, 2, "BLMPOP 0 2 k other LEFT COUNT 2")
-    loaded = Keyspace.load(list(original.dump()))
-    assert loaded.digest() == original.digest()
+    loaded = load_state(list(dump_state(original)))
+    assert state_digest(loaded) == state_digest(original)
     for keyspace in (original, loaded):
         served = apply(keyspace, 1, 3, "RPUSH k a b c d", "SELECT 1", "RPUSH k x y")
         assert [call_id for call_id, _ in served] == [(1, 0), (2, 0), (1, 1)]
         assert not keyspace.blocked.by_id
-    assert loaded.digest() == original.digest()
+    assert state_digest(loaded) == state_digest(original)
     original.select(0)
     assert original.lookup(b"k").all() == [b"d"]
 
@@ -38,14 +39,14 @@ def test_a_snapshot_preserves_blocked_calls() -> None:
 def test_a_new_term_unblocks_all_calls_before_any_push() -> None:
     keyspace = Keyspace()
     apply(keyspace, 1, 1, "BLPOP k 0", "BLMOVE k t LEFT LEFT 0")
-    loaded = Keyspace.load(list(keyspace.dump()))
+    loaded = load_state(list(dump_state(keyspace)))
     for each in (keyspace, loaded):
         answered = apply(each, 2, 2, "RPUSH k x")
         assert [call_id for call_id, _ in answered] == [(1, 0), (1, 1)]
         assert all("Unblocked" in reply for _, reply in answered)
         assert not each.blocked.by_id
         assert each.lookup_unpacked(b"k").all() == [b"x"]
-    assert loaded.digest() == keyspace.digest()
+    assert state_digest(loaded) == state_digest(keyspace)
 
 
 def test_the_digest_covers_blocked_calls() -> None:
@@ -54,7 +55,7 @@ def test_the_digest_covers_blocked_calls() -> None:
     for line in lines:
         keyspace = Keyspace()
         apply(keyspace, 1, 1, line)
-        digests.add(keyspace.digest())
+        digests.add(state_digest(keyspace))
     assert len(digests) == len(lines)
 
 
@@ -91,11 +92,11 @@ def test_replicas_agree_wherever_one_began_with_a_snapshot(
     term = 1
     for index, (new_term, lines) in enumerate(history, 1):
         if index == snapshot_at:
-            other = Keyspace.load(list(original.dump()))
+            other = load_state(list(dump_state(original)))
         term += new_term
         replies = apply(original, term, index, *lines)
         assert apply(other, term, index, *lines) == replies
-    assert other.digest() == original.digest()
+    assert state_digest(other) == state_digest(original)
 
 
 def test_a_restart_drops_blocked_calls_and_keeps_the_element() -> None:

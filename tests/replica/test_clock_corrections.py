@@ -8,7 +8,7 @@ import pytest
 from respkv.clock import SeededRng
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.generic.expire import pexpiretime
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
@@ -78,7 +78,7 @@ def test_new_deadlines_use_the_corrected_clock(corrected):
 
 def test_a_snapshot_has_the_corrected_time(corrected):
     corrected.tick()
-    loaded = Keyspace.load(corrected.replica.keyspace.dump())
+    loaded = load_state(dump_state(corrected.replica.keyspace))
     assert pexpiretime(loaded, [b"PEXPIRETIME", b"old"]) == corrected.now_ms() + 4800
 
 

@@ -3,6 +3,7 @@
 from respkv.clock import SeededRng
 from respkv.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
 from respkv.commands.table import resolve
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.apply.transaction import Transaction
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
@@ -32,6 +33,6 @@ def test_reads_attached_to_an_entry_do_not_advance_its_rng() -> None:
     exec_(node, client, b"GET a", b"GET b")  # runs unlogged in the entry of the client's write
     exec_(node, client, b"SET a 2", b"RANDOMKEY")
     node.turns()
-    digest = node.replica.keyspace.digest()
+    digest = state_digest(node.replica.keyspace)
     assert 2 < node.replica.keyspace.size() < 41
-    assert OneVoter(disk.after_kill()).replica.keyspace.digest() == digest
+    assert state_digest(OneVoter(disk.after_kill()).replica.keyspace) == digest

@@ -9,6 +9,7 @@ from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND_REPLY, Message
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.wal import Wal
 from respkv.replica.apply.forwarded_results import encode_items
 from respkv.replica.apply.replay import apply_entry
@@ -62,7 +63,7 @@ def test_a_read_only_transaction_takes_no_position_in_the_entry() -> None:
     follower = Keyspace(1)
     for entry in Wal.open(disk.after_kill(), "data", SEGMENT_BYTES).recovered[0].entries:
         apply_entry(follower, entry)
-    assert follower.digest() == node.replica.keyspace.digest()
+    assert state_digest(follower) == state_digest(node.replica.keyspace)
 
 
 class PausingVoter(OneVoter):

@@ -1,7 +1,7 @@
 """INFO counters survive the installation of a leader's snapshot."""
 
 from respkv.clock import SeededRng
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
@@ -16,6 +16,6 @@ def test_counters_survive_an_installed_snapshot() -> None:
     for _ in range(30):
         node.tick()
     assert (replica.keyspace.hits, replica.keyspace.expired) == (1, 1)
-    snapshot = Keyspace.load(list(replica.keyspace.dump()))
+    snapshot = load_state(list(dump_state(replica.keyspace)))
     replica.snapshot_installed(snapshot, replica.applied_index + 1, replica.applied_term)
     assert (replica.keyspace.hits, replica.keyspace.expired) == (1, 1)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from respkv.clock import SeededRng
+from respkv.keyspace.snapshots.state import state_digest
 from tests.commands.generated_calls import CallGenerator
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
@@ -43,7 +44,9 @@ def cluster() -> Iterator[SimulatedReplicatedCluster]:
         yield cluster
         send(cluster.leader(), "DEL last")
         cluster.advance(0.5)
-        assert len({node.machine.node.replica.keyspace.digest() for node in cluster.nodes}) == 1
+        assert (
+            len({state_digest(node.machine.node.replica.keyspace) for node in cluster.nodes}) == 1
+        )
 
 
 def send_all(node: SimulatedNode) -> list[Any]:

@@ -9,6 +9,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions import forgotten
 from respkv.keyspace.positions.requests import BYTES_MAX, KEPT_MS
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 
 NOW_MS = 1_800_000_000_000
 NOW = 1000 * NOW_MS
@@ -24,8 +25,11 @@ def run(keyspace: Keyspace, line: str) -> Any:
 
 
 def reloaded(keyspace: Keyspace) -> Keyspace:
-    loaded = Keyspace.load(keyspace.dump())
-    assert (loaded.digest(), loaded.requests.size) == (keyspace.digest(), keyspace.requests.size)
+    loaded = load_state(dump_state(keyspace))
+    assert (state_digest(loaded), loaded.requests.size) == (
+        state_digest(keyspace),
+        keyspace.requests.size,
+    )
     return loaded
 
 

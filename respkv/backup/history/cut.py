@@ -9,6 +9,7 @@ from respkv.backup.history.writes import FLUSHES, Write, WriteId, entry_before, 
 from respkv.backup.times import format_time
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import load_state
 from respkv.replica.apply.replay import apply_entry
 from respkv.steps import FREED_AT_ONCE
 
@@ -139,7 +140,7 @@ def replay(history: History, partition: PartitionHistory, cut: Cut) -> Keyspace:
     try:
         keyspace = Keyspace(history.databases)
         if partition.log_range.base.entry:
-            keyspace = Keyspace.load(partition.read_chunks())
+            keyspace = load_state(partition.read_chunks())
         for entry in partition.entries():
             if before is None and entry.time_ms > last_ms and not cut.has_every_write:
                 break

@@ -18,6 +18,7 @@ from respkv.commands.generic.scan import scan_incrementally
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
+from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.steps import Steps, finish
@@ -72,7 +73,9 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
         matches = options.matches or (lambda _: True)
         options.matches = lambda key: first <= slot_of(key) < end and matches(key)
     # The position in another server's cursor means nothing here.
-    position, copied = keyspace.scan_copied(int(found[2]) if found[1] == b"0" else 0, options.count)
+    position, copied = scan_copied(
+        keyspace, int(found[2]) if found[1] == b"0" else 0, options.count
+    )
     if position:
         cursor = _cursor(first, position)
     else:

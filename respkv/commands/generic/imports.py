@@ -28,6 +28,7 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase, ReservedForFeed, quoted
+from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED
 from respkv.keyspace.slots import SLOTS, slot_of
@@ -116,7 +117,7 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     selected_db = keyspace.db_index
     keyspace.select(db)
     keyspace.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
-    cursor, keys = keyspace.scan_copied(cursor, CLEARED_KEYS)
+    cursor, keys = scan_copied(keyspace, cursor, CLEARED_KEYS)
     for key in keys:
         if slots[slot_of(key)] and keyspace.delete(key):
             keyspace.record_change(b"del", key)

@@ -7,6 +7,14 @@ from respkv.commands.common.glob import matcher
 from respkv.commands.common.scan_options import ScanOptions, parse_cursor
 from respkv.commands.generic.sort_lookups import ReadContext
 from respkv.commands.table import READONLY, Argv, command
+from respkv.keyspace.iteration import (
+    all_keys,
+    copy_keys,
+    live_keys,
+    random_key,
+    scan_copied,
+    scan_keys,
+)
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
 from respkv.steps import Steps
@@ -21,13 +29,13 @@ STEP_KEYS: Final = 1_000
 def keys(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.size() >= LONG_ITEMS:
         matches = None if argv[1] == b"*" else matcher(argv[1])
-        copied = keyspace.copy_keys()
+        copied = copy_keys(keyspace)
         steps = _filter_incrementally(keyspace, keyspace.db_index, copied, matches)
         return SteppedReply(steps, [copied], looks_up=True)
     if argv[1] == b"*":
-        return keyspace.all_keys()
+        return all_keys(keyspace)
     matches = matcher(argv[1])
-    return [key for key in keyspace.all_keys() if matches(key)]
+    return [key for key in all_keys(keyspace) if matches(key)]
 
 
 def _filter_incrementally(
@@ -45,7 +53,7 @@ def _filter_incrementally(
     found: list[bytes] = []
     for start in range(0, len(copied), STEP_KEYS):
         with ReadContext(keyspace, db):
-            live = keyspace.live(copied[start : start + STEP_KEYS])
+            live = live_keys(keyspace, copied[start : start + STEP_KEYS])
             found += _filtered(keyspace, live, matches, type_name)
         yield 0
     return found
@@ -71,17 +79,17 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ScanOptions(parse_cursor(argv[1]))
     options.parse(argv, 2, accepts_type=True)
     if min(options.count, keyspace.size()) >= LONG_ITEMS:
-        cursor, copied = keyspace.scan_copied(options.cursor, options.count)
+        cursor, copied = scan_copied(keyspace, options.cursor, options.count)
         steps = scan_incrementally(keyspace, keyspace.db_index, cursor, copied, options)
         return SteppedReply(steps, [copied], looks_up=True)
-    cursor, keys = keyspace.scan(options.cursor, options.count)
+    cursor, keys = scan_keys(keyspace, options.cursor, options.count)
     return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
 
 
 def scan_incrementally(
     keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
 ) -> Steps[Reply]:
-    """Return the reply for a page that `Keyspace.scan_copied` returned."""
+    """Return the reply for a page that `scan_copied` returned."""
     found = yield from _filter_incrementally(
         keyspace, db, copied, options.matches, options.type_name
     )
@@ -91,7 +99,7 @@ def scan_incrementally(
 @command(arity=1, flags=READONLY, group="generic",
          tips=("request_policy:all_shards", "nondeterministic_output"))  # fmt: skip
 def randomkey(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    return keyspace.random_key()
+    return random_key(keyspace)
 
 
 def _type_at(keyspace: Keyspace, key: bytes) -> str:

@@ -3,7 +3,7 @@
 from contextlib import closing
 
 from respkv.entry import NOOP, Entry
-from respkv.keyspace.snapshot_format import read_header
+from respkv.keyspace.snapshots.chunk_format import read_header
 from respkv.log.entry_index import READ_ENTRIES_MAX
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import read_snapshot, snapshots

@@ -9,6 +9,7 @@ from typing import Final
 
 from respkv.commands.common.glob import matcher
 from respkv.errors import CommandError
+from respkv.keyspace.iteration import copy_keys, live_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.replica import Replica
 from respkv.wire.reply import Reply, bulk
@@ -17,10 +18,10 @@ from respkv.wire.run import Argv
 KEYS_PER_SLICE: Final = 2_000  # about 1 ms
 
 
-def copy_keys(keyspace: Keyspace, argv: Argv) -> Reply:
-    """The handler that replaces KEYS on each partition; see `Keyspace.copy_keys`."""
+def keys_of_partition(keyspace: Keyspace, argv: Argv) -> Reply:
+    """The handler that replaces KEYS on each partition; see `copy_keys`."""
     matcher(argv[1])  # raises for an invalid pattern
-    return keyspace.copy_keys()
+    return copy_keys(keyspace)
 
 
 def all_or_error(replies: list[tuple[int, Reply]]) -> Reply:
@@ -52,7 +53,7 @@ class KeysReplyBuilder:
         self._found = 0
 
     def start(self, key_lists: list[tuple[int, list[bytes]]]) -> None:
-        """Start on the key lists that `copy_keys` returned, one per partition."""
+        """Start on the key lists that `keys_of_partition` returned, one per partition."""
         for partition, keys in key_lists:
             keyspace = self._replicas[partition].keyspace
             for start in range(0, len(keys), KEYS_PER_SLICE):
@@ -65,7 +66,7 @@ class KeysReplyBuilder:
             return
         if self._slices:
             keyspace, keys = self._slices.pop()
-            found = keyspace.live(keys)
+            found = live_keys(keyspace, keys)
             matches = self._matches
             if matches is not None:
                 found = [key for key in found if matches(key)]

@@ -26,7 +26,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
-from respkv.node.routing.keys_fan_out import KeysReplyBuilder, copy_keys
+from respkv.node.routing.keys_fan_out import KeysReplyBuilder, keys_of_partition
 from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
@@ -530,7 +530,7 @@ class ClusterRouter:
             wanted,
             self.calls,
             self._libraries,
-            command.with_handler(copy_keys) if copies_keys else command,
+            command.with_handler(keys_of_partition) if copies_keys else command,
             argvs[0],
             FAN_OUT_COMMANDS[command.name],
             self._keys_callback(connection, argvs[0], done) if copies_keys else done,

@@ -8,9 +8,14 @@ from collections.abc import Generator, Iterator
 from typing import Final
 
 from respkv.errors import InvariantViolation
-from respkv.keyspace.dump_digest import DumpDigest
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshot_format import Digest
+from respkv.keyspace.snapshots.chunk_format import Digest
+from respkv.keyspace.snapshots.dump_digest import DumpDigest
+from respkv.keyspace.snapshots.state import (
+    dump_state,
+    load_state_incrementally,
+    state_digest_chunks,
+)
 from respkv.log.files import FileSystem
 from respkv.log.script_mark import ScriptMark
 from respkv.log.snapshot import SnapshotWriter, read_snapshot, snapshots
@@ -32,7 +37,7 @@ def load_latest(
     if not usable:
         return Keyspace(databases), 0, 0
     newest = usable[-1]
-    keyspace = yield from Keyspace.load_incrementally(read_snapshot(fs, directory, newest.name))
+    keyspace = yield from load_state_incrementally(read_snapshot(fs, directory, newest.name))
     return keyspace, newest.index, newest.term
 
 
@@ -118,7 +123,7 @@ class SnapshotBuilder:
         digest = DumpDigest(keyspace)
         chunks: list[bytes] = []
         size = 0
-        for chunk in keyspace.dump():
+        for chunk in dump_state(keyspace):
             digest.add(chunk)
             chunks.append(chunk)
             size += len(chunk)
@@ -133,7 +138,7 @@ class SnapshotBuilder:
 
 def _verifying(keyspace: Keyspace, found: bytes) -> Iterator[None]:
     digest = Digest()
-    for chunk in keyspace.digest_chunks():
+    for chunk in state_digest_chunks(keyspace):
         digest.add(chunk)
         yield
     if digest.value() != found:

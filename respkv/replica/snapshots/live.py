@@ -6,6 +6,7 @@ appends and sends heartbeats.
 
 from typing import Final
 
+from respkv.keyspace.snapshots.state import dump_state
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import SnapshotWriter
 from respkv.replica.log_writer import LogWriter
@@ -47,7 +48,7 @@ def writing(replica: Replica, fs: FileSystem, directory: str) -> Steps[bool]:
         fs, directory, replica.partition, replica.applied_index, replica.applied_term
     )
     try:
-        for chunk in keyspace.dump():
+        for chunk in dump_state(keyspace):
             writer.write(chunk)
             yield len(chunk)
             if replica.keyspace is not keyspace:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 
 from respkv.consensus.configuration import decode_configuration
 from respkv.consensus.raft import LEADER
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import (
     SnapshotFile,
@@ -376,7 +376,7 @@ class SnapshotManager:
     def _installing(self, chunk: SnapshotChunk, name: str) -> Steps[None]:
         """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
-        keyspace = yield from Keyspace.load_incrementally(
+        keyspace = yield from load_state_incrementally(
             read_snapshot(self._fs, self._directory, name)
         )
         self._is_installing = False

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName, SnapshotWriter, read_snapshot
 from respkv.wire.run import encode_command
@@ -57,12 +57,12 @@ def change_snapshot(directory: Path, key: bytes, value: bytes) -> None:
     fs = RealFileSystem()
     for path in directory.glob("snapshot-*"):
         name = SnapshotName(path.name)
-        keyspace = Keyspace.load(list(read_snapshot(fs, str(directory), path.name)))
+        keyspace = load_state(list(read_snapshot(fs, str(directory), path.name)))
         with contextlib.suppress(KeyError):
             keyspace.databases[0].values[key]
             keyspace.databases[0].values[key] = value
             writer = SnapshotWriter(fs, str(directory), name.partition, name.index, name.term)
-            for chunk in keyspace.dump():
+            for chunk in dump_state(keyspace):
                 writer.write(chunk)
             writer.finish()
             return

@@ -14,6 +14,7 @@ import pytest
 
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.commands.comparison import EXAMPLES
@@ -104,7 +105,7 @@ def test_entries_of_semantics_4_give_the_digest_of_release_0_2_0() -> None:
     for entry in older_entries():
         apply_entry(keyspace, entry)
     assert (
-        keyspace.digest().hex()
+        state_digest(keyspace).hex()
         == "becf51920f3e6109f73032d4d366658ddea97213be21bb0ff023a12c19b1a81f"
     )
 

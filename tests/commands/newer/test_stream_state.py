@@ -5,11 +5,11 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.containers import neutral_of
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.values import dump_value
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_6, VALKEY_9
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, Ours, Reference, split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
@@ -58,7 +58,7 @@ def test_claim_reports_idle_times_and_only_success_makes_a_consumer_active(handl
 def test_the_order_of_claims_survives_a_snapshot(handlers: Ours) -> None:
     handlers.set_log_time(1_000)
     run(handlers, f"{GROUP}; XCLAIM s g c 0 2 1")
-    handlers.keyspace = Keyspace.load(list(handlers.keyspace.dump()))
+    handlers.keyspace = load_state(list(dump_state(handlers.keyspace)))
     assert claimed(handlers, 0) == [b"3-0", b"2-0", b"1-0"]
     handlers.check_replicas()
 
@@ -99,7 +99,7 @@ def test_dump_and_snapshots_lose_no_state(lines: str, handlers: Ours) -> None:
     target = Ours()
     expected = run(handlers, f"{lines}; {FULL}")
     migrate(handlers, target)
-    target.keyspace = Keyspace.load(list(target.keyspace.dump()))
+    target.keyspace = load_state(list(dump_state(target.keyspace)))
     assert run(target, FULL) == expected
 
 

@@ -14,7 +14,8 @@ import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import lookup
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshot_format import Digest
+from respkv.keyspace.snapshots.chunk_format import Digest
+from respkv.keyspace.snapshots.state import dump_state
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
@@ -29,7 +30,7 @@ def _command(how: str, source: bytes, wrapper: bytes) -> list[bytes]:
 def _digest_of(keyspace: Keyspace) -> str:
     """Return a prefix of the digest as that release computed it, over the dump's chunks."""
     digest = Digest()
-    for chunk in keyspace.dump():
+    for chunk in dump_state(keyspace):
         digest.add(chunk)
     return digest.value().hex()[:12]
 

@@ -1,6 +1,6 @@
 """A read that needs no ReadIndex round of its own still sees every acknowledged write."""
 
-from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.replica.snapshots import live
 from tests.harness.simulated import SimulatedReplicatedCluster
 
@@ -11,12 +11,12 @@ def test_a_read_waits_while_a_rebuilt_replica_replays_the_clients_write(
     follower = group.followers()[0]
     replica = follower.machine.node.replica
     group.advance(0.5)
-    snapshot = list(replica.keyspace.dump()), replica.applied_index, replica.applied_term
+    snapshot = list(dump_state(replica.keyspace)), replica.applied_index, replica.applied_term
     client = follower.raw_client()
     client.socket.sendall(b"WATCH key\r\nSET key new\r\nWAIT 9 500\r\nGET key\r\n")
     assert client.replies(2) == [b"OK", b"OK"]  # WATCH has taken a round
     replica.lost_state = replica.wants_pause = True  # the pause stands for a long replay
-    replica.state_rebuilt(Keyspace.load(snapshot[0]), *snapshot[1:])
+    replica.state_rebuilt(load_state(snapshot[0]), *snapshot[1:])
     group.advance(0.6)
     replica.wants_pause = False
     replica.log_writer.touch(replica)

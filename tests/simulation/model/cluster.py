@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from respkv.cluster.topology import Topology
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.core.reads import LONG_ON_FOLLOWER
 from respkv.replica.replica import Replica
 from respkv.simulation.machines import Machines
@@ -174,7 +175,7 @@ class Cluster(Machines[SimulatedNode]):
                     applied = [(each.applied_index, each.is_settled) for each in replicas]
                     raise Violation(f"after healing the replicas of {partition} are at {applied}")
                 self.world.run_until(self.world.now + 10 * MILLISECOND)
-            if len({replica.keyspace.digest() for replica in replicas}) != 1:
+            if len({state_digest(replica.keyspace) for replica in replicas}) != 1:
                 raise Violation(f"after healing the replicas of partition {partition} differ")
         if any(client.waits for client in self.clients):
             raise Violation("after healing a client still awaits a reply")

@@ -9,6 +9,7 @@ from respkv.cluster.topology import Topology
 from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.damage import ForeignDirectory, LogDamaged
 from respkv.log.segment import segment_names
 from respkv.replica.client import Client
@@ -255,7 +256,9 @@ class SimulatedNode(Machine):
         if replica is not None:
             loading = load_latest(self.disk, DIRECTORY, partition, replica.applied_index, 1)
             keyspace, index, _ = finish(loading)
-            if index != replica.applied_index or keyspace.digest() != replica.keyspace.digest():
+            if index != replica.applied_index or state_digest(keyspace) != state_digest(
+                replica.keyspace
+            ):
                 raise Violation(f"node {self.id} changed its state during snapshot {index}")
 
     def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:

@@ -6,6 +6,7 @@ from respkv.clock import SeededRng, seed_of
 from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.replica.apply.speculative_run import SpeculativeRun
 from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
@@ -87,7 +88,7 @@ class WatchedReplica(Replica):
         self._check_proposal_queue()
         self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0:
-            self._invariants.state_seen(self._host, entry.index, self.keyspace.digest())
+            self._invariants.state_seen(self._host, entry.index, state_digest(self.keyspace))
         return applied
 
     def _check_proposal_queue(self) -> None:

@@ -10,7 +10,8 @@ from typing import Final
 
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshot_format import Digest, digest_chunks
+from respkv.keyspace.snapshots.chunk_format import Digest, digest_chunks
+from respkv.keyspace.snapshots.state import state_digest
 from respkv.keyspace.strings.digests import PLAIN_BYTES_MAX, StringHasher
 from respkv.keyspace.strings.packed import REPLACED
 
@@ -19,7 +20,7 @@ _REFERENCE: Final = REPLACED.to_bytes(4, "little")
 
 
 class DumpDigest:
-    """Takes the chunks of `keyspace.dump()`, in order; `value` then equals `keyspace.digest()`."""
+    """Takes the chunks of `dump_state`, in order; `value` then equals `state_digest`."""
 
     def __init__(self, keyspace: Keyspace) -> None:
         self._keyspace = keyspace
@@ -48,7 +49,7 @@ class DumpDigest:
 
     def value(self) -> bytes:
         """Return the digest. A chunk that was cut into parts is too rare to avoid a second walk."""
-        return self._keyspace.digest() if self._has_parts else self._digest.value()
+        return state_digest(self._keyspace) if self._has_parts else self._digest.value()
 
     def _add_keys(self, chunk: bytes, count: int, is_verbatim: bool) -> None:
         db = int.from_bytes(chunk[1:5], "little")

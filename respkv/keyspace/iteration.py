@@ -1,0 +1,77 @@
+"""Lists, scans and samples the keys of the selected database."""
+
+from respkv.errors import LogTimeBehind
+from respkv.keyspace.keyspace import Keyspace
+
+
+def random_key(keyspace: Keyspace) -> bytes | None:
+    """Return any key, None when there is none that has not expired."""
+    rng = keyspace.rng()
+    for _ in range(100):
+        if not keyspace.database.keys:
+            return None
+        key = keyspace.database.keys[rng.below(len(keyspace.database.keys))]
+        if keyspace.contains(key):
+            return key
+    return next((key for key in list(keyspace.database.keys) if keyspace.contains(key)), None)
+
+
+def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
+    """Return the next cursor (0: done) and about `count` keys, without expired ones.
+
+    A cursor is the number of positions still to visit. Positions are walked downwards, so a
+    key that fills the gap of a removed one never moves from a position still to visit to one
+    already visited.
+    """
+    start, end = _scanned(keyspace, cursor, count)
+    found = keyspace.database.keys[start:end]
+    found.reverse()
+    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.leader_ms)):
+        found = [key for key in found if keyspace.contains(key)]
+    return start, found
+
+
+def scan_copied(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
+    """Like `scan_keys` for a large `count`; expired keys are included, see `copy_keys`.
+
+    Raises:
+        LogTimeBehind: as `copy_keys`.
+    """
+    start, end = _scanned(keyspace, cursor, count)
+    found = copy_keys(keyspace, start, end)
+    found.reverse()
+    return start, found
+
+
+def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
+    end = len(keyspace.database.keys)
+    if 0 < cursor < end:
+        end = cursor
+    return max(end - count, 0), end
+
+
+def all_keys(keyspace: Keyspace) -> list[bytes]:
+    """Return every key that has not expired."""
+    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.leader_ms)):
+        return [key for key in list(keyspace.database.keys) if keyspace.contains(key)]
+    return list(keyspace.database.keys)
+
+
+def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> list[bytes]:
+    """Return the keys at these positions, including those that have expired by log time.
+
+    `live_keys` removes the expired ones.
+
+    Raises:
+        LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
+    """
+    if keyspace.leader_ms > keyspace.now_ms and keyspace.database.may_have_expired(
+        keyspace.leader_ms
+    ):
+        raise LogTimeBehind
+    return keyspace.database.keys[start:end]
+
+
+def live_keys(keyspace: Keyspace, keys: list[bytes]) -> list[bytes]:
+    """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
+    return keyspace.database.unexpired(keys, keyspace.now_ms)

@@ -1,0 +1,1 @@
+"""A keyspace as a sequence of chunks: their format, dumping and loading, and digests."""
