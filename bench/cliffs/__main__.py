@@ -45,10 +45,14 @@ def main() -> int:
         figures = cliffs(bench, cases)
     print(f"{'ratio':>6} {'respkv, µs':>11} {'peer, µs':>10}  goal met")
     missed = [figure for figure in figures if "NO" in figure.verdict(COMPILED)]
-    for figure in sorted(figures, key=_ratio, reverse=True):
+    compared = [figure for figure in figures if figure.median(VALKEY) is not None]
+    for figure in sorted(compared, key=_ratio, reverse=True):
         ours, theirs = format_value(figure.median(COMPILED)), format_value(figure.median(VALKEY))
         verdict = "NO" if figure in missed else "yes"
         print(f"{_ratio(figure):6.1f} {ours:>11} {theirs:>10}  {verdict:3}  {figure.name}")
+    for figure in figures:
+        if figure not in compared:
+            print(f"not compared, because the peer lacks the command or an option: {figure.name}")
     return 1 if missed else 0
 
 

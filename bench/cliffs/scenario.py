@@ -18,8 +18,7 @@ from bench.cliffs.libraries import LIBRARIES
 from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, FASTEST, REDIS, Figure, Goal
-from respkv.commands.table import lookup
+from bench.report import COMPILED, FASTEST, Figure, Goal
 from respkv.wire.run import encode_command
 
 CASES = [*COMMANDS, *LIBRARIES]
@@ -34,6 +33,10 @@ LAZY_ABOVE = 10_000
 TICK_SECONDS = 0.11
 # A write without effect. A server may free the arguments of one write only at the next.
 _WRITE = encode_command([b"DEL", b"absent"])
+
+
+class PeerLacksCommand(Exception):
+    """Redis and Valkey each lack some commands and options of the other."""
 
 
 def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
@@ -54,17 +57,10 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
                 # The builds take turns in each case, so that a drift of the machine's speed cancels.
                 for case, figure in planned:
                     for build in bench.builds_of_round(number):
-                        if build.name == REDIS and _is_newer(case):
-                            continue
-                        figure.add(build.name, sessions[build].cpu_us(case))
+                        with contextlib.suppress(PeerLacksCommand):
+                            figure.add(build.name, sessions[build].cpu_us(case))
                         figure.commands[build.name] = build.command_line(POLICY, *_options(build))
     return [figure for planned in plans.values() for _, figure in planned]
-
-
-def _is_newer(case: Case) -> bool:
-    """Return whether Redis 7.0 lacks the case's command."""
-    command = lookup(case.line.split()[0].encode())
-    return command is not None and command.since > 0
 
 
 def _options(build: Build) -> tuple[str, str]:
@@ -132,7 +128,8 @@ class Session:
         """Send requests and return their replies.
 
         Raises:
-            RuntimeError: a reply is an error, or the server has closed the connection.
+            PeerLacksCommand: the server is a peer, and does not know a command or an option.
+            RuntimeError: a reply is another error, or the server has closed the connection.
         """
         self._link.sendall(b"".join(requests))
         replies = []
@@ -143,6 +140,10 @@ class Session:
                     raise RuntimeError(f"no reply to {request[:80]!r}:\n{self._server.log_end()}")
                 self._reader.feed(data)
             if isinstance(reply, ReplyError):
+                is_unknown = str(reply).startswith(("ERR unknown command", "ERR syntax error"))
+                # In a pipeline, the remaining replies would stay unread.
+                if is_unknown and self._server.build.is_redis and len(requests) == 1:
+                    raise PeerLacksCommand
                 raise RuntimeError(f"{request[:80]!r} failed: {reply}")
             replies.append(reply)
         return replies
