@@ -181,10 +181,10 @@ TABLES: Final = {
         PAGE,
         ("requests/s", *_COMPARED),
         {
-            "SET, no pipeline": _compared(".", "SET -P 1, always"),
-            "GET, no pipeline": _compared(".", "GET -P 1, always"),
-            "SET, pipeline of 16": _compared(".", "SET -P 16, always"),
-            "GET, pipeline of 16": _compared(".", "GET -P 16, always"),
+            "SET, no pipeline": _compared("throughput", "SET -P 1, always"),
+            "GET, no pipeline": _compared("throughput", "GET -P 1, always"),
+            "SET, pipeline of 16": _compared("throughput", "SET -P 16, always"),
+            "GET, pipeline of 16": _compared("throughput", "GET -P 16, always"),
         },
         "Standalone, 50 clients, appendfsync always: requests per second",
     ),
@@ -242,7 +242,7 @@ TABLES: Final = {
         },
     ),
     "backup": Table(
-        PAGE,
+        SIZING,
         ("`appendfsync always`", "standalone", "cluster of 3"),
         {
             "longest lag of `follow`, s": _backup("backup follow, {}: longest lag"),
@@ -255,7 +255,7 @@ TABLES: Final = {
         },
     ),
     "large-backup": Table(
-        PAGE,
+        SIZING,
         ("standalone, 10,000,000 keys", "respkv"),
         {
             "`create`, s": [Cell("large-backup", f"backup create of {_TEN_MILLION}")],
