@@ -12,9 +12,9 @@ from bench.cliffs.commands import COMMANDS
 from bench.cliffs.scenario import CASES, cliffs
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.report import PURE, REDIS, VALKEY
+from bench.report import PURE
 from respkv.commands.table import INTERNAL, TABLE, resolve
-from tests.harness.reference_programs import peer_server
+from tests.harness.reference_programs import CONDA_PEERS, peer_server
 
 
 def test_every_data_command_has_a_case() -> None:
@@ -46,7 +46,7 @@ def test_every_case_runs_on_at_least_one_peer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bench.cliffs.scenario.SAMPLES_MAX", 1)
-    builds = [Build(name, peer_server(name), True) for name in (REDIS, VALKEY)]
+    builds = [Build(name, peer_server(name), True) for name in CONDA_PEERS]
     bench = Bench(builds, None, tmp_path, 1, 0, 0, 0, random.Random(1), print)
     figures = cliffs(bench, [dataclasses.replace(case, sizes=(10,)) for case in CASES])
     assert {len(figure.rounds) for figure in figures} == {1, 2}
