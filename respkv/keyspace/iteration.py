@@ -26,9 +26,7 @@ def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[by
     start, end = _scanned(keyspace, cursor, count)
     found = keyspace.database.keys[start:end]
     found.reverse()
-    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.leader_ms)):
-        found = [key for key in found if keyspace.contains(key)]
-    return start, found
+    return start, _existing(keyspace, found)
 
 
 def scan_copied(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
@@ -52,9 +50,14 @@ def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
 
 def all_keys(keyspace: Keyspace) -> list[bytes]:
     """Return every key that has not expired."""
+    return _existing(keyspace, list(keyspace.database.keys))
+
+
+def _existing(keyspace: Keyspace, copied: list[bytes]) -> list[bytes]:
+    """Filter keys by lookups, which may remove expired ones from the database or raise."""
     if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.leader_ms)):
-        return [key for key in list(keyspace.database.keys) if keyspace.contains(key)]
-    return list(keyspace.database.keys)
+        return [key for key in copied if keyspace.contains(key)]
+    return copied
 
 
 def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> list[bytes]:

@@ -159,7 +159,6 @@ class Keyspace:
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
         self._values: dict[bytes, Value] = database.values
-        self._keys: list[bytes] = database.keys
         self._deadlines: Deadlines = database.deadlines
         self._uncounted = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
@@ -538,7 +537,7 @@ class Keyspace:
 
     def size(self) -> int:
         """Return the number of keys, with expired ones that were not removed yet."""
-        return len(self._keys)
+        return len(self.database.keys)
 
     def flush(self, db: int) -> int:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
