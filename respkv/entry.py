@@ -14,7 +14,7 @@ FORWARDED: Final = 4  # commands forwarded by a follower; the payload starts wit
 # The semantics version fixes the behavior of logged commands, and the formats that a cluster's
 # nodes store and exchange; see "Semantics" in replica/DESIGN.md. This is the newest supported
 # version.
-SEMANTICS: Final = 5
+SEMANTICS: Final = 6
 DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 VOID_SEMANTICS: Final = 4  # all members understand VOID entries
 CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
