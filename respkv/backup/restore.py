@@ -229,9 +229,7 @@ class Restore:
 
     def _note_requests(self, keyspace: Keyspace) -> None:
         """Note the clients of RESPKV.ONCE. Their replies do not fit the target's partitions."""
-        while keyspace.requests.records:
-            keyspace.requests.forget_oldest(self._now_ms)
-        for chunk in keyspace.requests.forgotten.dump():
+        for chunk in keyspace.requests.forget_all(self._now_ms):
             self._forgotten.merge(chunk)
 
     def _refuse_repeats(self) -> None:

@@ -8,7 +8,7 @@ BUGS = [
     PlantedBug(
         "a snapshot forgets stored replies",
         "keyspace/positions/requests.py",
-        [("fields += [step, result.checksum, result.reply]", "pass")],
+        [("fields += [step >> 32, step & 0xFFFFFFFF, reply]", "pass")],
         simulation=_RETRIES,
     ),
     PlantedBug(

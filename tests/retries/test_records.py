@@ -16,7 +16,7 @@ NOW = 1000 * NOW_MS
 
 
 def run(keyspace: Keyspace, line: str) -> Any:
-    argv = line.encode().split()
+    argv = [word.replace(b"/", b" ") for word in line.encode().split()]  # user/id
     keyspace.applying = True
     try:
         return TABLE[argv[0]].handler(keyspace, argv)
@@ -31,6 +31,13 @@ def reloaded(keyspace: Keyspace) -> Keyspace:
         keyspace.requests.size,
     )
     return loaded
+
+
+def flood(keyspace, user=""):
+    """Send more requests than one user's records can hold."""
+    run(keyspace, f"SET small {'x' * 4000}")
+    for number in range(BYTES_MAX // 4000):
+        run(keyspace, f"RESPKV.ONCE {user}{number} {NOW} GETEX small")
 
 
 @pytest.fixture
@@ -52,11 +59,41 @@ def test_a_forgotten_client_gets_an_error_and_others_are_served(
         keyspace.begin_entry(1, 2, NOW_MS + KEPT_MS + 1)
         run(keyspace, "RESPKV.SWEEP 10")
         keyspace = reloaded(keyspace)
-    for number in range(40 if cause == "size" else 0):
-        run(keyspace, f"RESPKV.ONCE {number} 1 GETEX large")
+    else:
+        flood(keyspace)
     assert keyspace.requests.size <= BYTES_MAX
     assert run(keyspace, request) == b"ONCEEXPIRED"
     assert [run(keyspace, f"RESPKV.ONCE new{n} {n} INCR n") for n in (0, 1, NOW + 1)] == [2, 3, 4]
+
+
+def test_one_user_cannot_evict_or_lock_out_another(keyspace):
+    kept, lost = f"RESPKV.ONCE bob/c {NOW} INCR n", f"RESPKV.ONCE ann/c {NOW} INCR n"
+    assert [run(keyspace, kept), run(keyspace, lost)] == [1, 2]
+    flood(keyspace, "ann/")
+    keyspace = reloaded(keyspace)
+    assert [run(keyspace, kept), run(keyspace, lost)] == [1, b"ONCEEXPIRED"]
+    assert run(keyspace, f"RESPKV.ONCE slow-clock {NOW - 1} INCR n") == 3
+    restored = Keyspace()
+    for chunk in keyspace.requests.forget_all(NOW_MS):
+        restored.requests.forgotten.merge(chunk)
+    assert run(restored, kept) == run(restored, lost) == b"ONCEEXPIRED"
+
+
+@pytest.mark.parametrize(
+    ("semantics", "expected"), [(5, [b"ONCEEXPIRED"] * 3), (6, [1, 2, b"ONCEREPLY"])]
+)
+def test_large_replies_evict_neither_small_ones_nor_running_pipelines(
+    keyspace, semantics, expected
+):
+    keyspace.begin_entry(1, 2, NOW_MS, 5)
+    run(keyspace, "RESPKV.ONCE small 1 INCR n")
+    keyspace.begin_entry(1, 3, NOW_MS, semantics)
+    for number in range(40):
+        run(keyspace, f"RESPKV.ONCE {number} 1.1 GETEX large")
+    keyspace = reloaded(keyspace)
+    assert keyspace.requests.size <= BYTES_MAX
+    calls = ["small 1 INCR n", "0 1.2 INCR n", "0 1.1 GETEX large"]
+    assert [run(keyspace, f"RESPKV.ONCE {call}") for call in calls] == expected
 
 
 def test_a_huge_pipeline_goes_on_without_its_first_replies(keyspace: Keyspace) -> None:

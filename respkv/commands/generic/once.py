@@ -5,15 +5,29 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
-from respkv.commands.table import FAST, INTERNAL, READONLY, WRITE, Argv, Command, command, lookup
-from respkv.errors import CommandError, InvariantViolation
+from respkv.commands.table import (
+    FAST,
+    INTERNAL,
+    READONLY,
+    SCRIPT,
+    WRITE,
+    Argv,
+    Command,
+    command,
+    lookup,
+)
+from respkv.errors import CommandError, InvariantViolation, NoScript
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.positions.requests import Kept, Result, deserialize, serialize, size_of
+from respkv.keyspace.positions.requests import Kept, deserialize, serialize, size_of
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
 
 REPLY_COMMAND: Final = b"RESPKV.REPLY"
 NOTE_COMMAND: Final = b"RESPKV.NOTE"
+# A script can return any error text, also that of a refusal. A client asks for the mark through
+# its id, because older releases accept that too.
+MARKED_ID_SUFFIX: Final = b"!mark"
+SCRIPT_MARK: Final = b" (from script)"
 REPLY_BYTES_MAX: Final = 2 << 20  # by `size_of`, which counts both RESP versions
 _TOO_LARGE_LINE: Final = b"-ONCEREPLY the command has run, but its reply was too large to keep\r\n"
 _TOO_LARGE: Final = (_TOO_LARGE_LINE, _TOO_LARGE_LINE)
@@ -36,10 +50,20 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
         reply = called.handler(keyspace, call)
     except CommandError as error:
         reply = error.with_traceback(None)
-    if is_logged or keyspace.position != position or not _leaves_ticket_unused(call, reply):
-        remember(keyspace, argv[1], argv[2], Result(checksum, bounded(kept(reply))), is_logged)
     if is_error(reply):
+        is_marked = called.flags & SCRIPT != 0 and argv[1].endswith(MARKED_ID_SUFFIX)
+        if isinstance(reply, NoScript):
+            # Once it is stored, a delayed attempt cannot run after the client has loaded the script.
+            is_refusal = not is_marked
+        else:
+            is_refusal = keyspace.position == position and _is_out_of_memory(keyspace, reply)
+            if is_marked and not is_refusal:
+                reply = CommandError(reply.text + SCRIPT_MARK)
+        if is_logged or not is_refusal:
+            remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
         raise CommandError(reply.text)
+    if is_logged or reply is not None or call[0] != NOTE_COMMAND:
+        remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
     return reply
 
 
@@ -54,11 +78,9 @@ def _wrapped_command(name: bytes) -> Command:
     return _last_wrapped[0]
 
 
-def _leaves_ticket_unused(call: Argv, reply: Reply) -> bool:
-    """Return whether a call without effects counts as refused, so that it may be sent again."""
-    if isinstance(reply, CommandError):
-        return reply.text.startswith((b"NOSCRIPT ", b"OOM "))
-    return reply is None and call[0] == NOTE_COMMAND
+def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:
+    effects = keyspace.effects
+    return effects is not None and effects.refuses_growth and error.text.startswith(b"OOM ")
 
 
 @command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")
@@ -66,7 +88,7 @@ def store_reply(keyspace: Keyspace, argv: Argv) -> None:
     """Store a reply that only the leader knew. Arguments: client, ticket, checksum, reply."""
     checksum = int(argv[3])
     if keyspace.requests.find(argv[1], argv[2], checksum) is None:
-        remember(keyspace, argv[1], argv[2], Result(checksum, deserialize(argv[4])), True)
+        remember(keyspace, argv, checksum, deserialize(argv[4]), True)
 
 
 @command(name="RESPKV.NOTE", arity=-2, flags=READONLY | INTERNAL, group="internal", keys=(1, 1, 1),
@@ -91,20 +113,21 @@ def checksum_of(call: Argv) -> int:
     return _crc32(b"\0".join(call))
 
 
-def remember(
-    keyspace: Keyspace, client: bytes, ticket: bytes, result: Result, is_logged: bool
-) -> None:
-    """Store a result. Unless the command `is_logged`, the other replicas get it as an effect."""
+def remember(keyspace: Keyspace, argv: Argv, checksum: int, reply: Kept, is_logged: bool) -> None:
+    """Store the reply for the client and the ticket in argv[1:3].
+
+    Unless the command `is_logged`, the other replicas get it as an effect.
+    """
     if is_logged:
-        keyspace.requests.store(result, keyspace.now_ms, keyspace.now_ms + keyspace.clock_offset_ms)
+        unix_ms = keyspace.now_ms + keyspace.clock_offset_ms
+        keyspace.requests.store(checksum, reply, keyspace.now_ms, unix_ms, keyspace.semantics)
     else:
-        checksum = b"%d" % result.checksum
-        run_logged(keyspace, [REPLY_COMMAND, client, ticket, checksum, serialize(result.reply)])
+        run_logged(keyspace, [REPLY_COMMAND, argv[1], argv[2], b"%d" % checksum, serialize(reply)])
 
 
 def kept(reply: Reply) -> Kept:
     """Return a reply in a form that is immutable, and independent of the RESP version."""
-    if reply is None or type(reply) is int or isinstance(reply, (bytes, str)):
+    if reply is None or isinstance(reply, (bytes, str)) or type(reply) is int:
         return reply
     if isinstance(reply, bytearray):
         return bytes(reply)

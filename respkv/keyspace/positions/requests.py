@@ -17,12 +17,15 @@ from respkv.keyspace.strings.packed import pack_items, unpack_items
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
+USER_QUOTA_SEMANTICS: Final = 6  # before it, all records and replies share one limit
 KEPT_MS: Final = 3_600_000  # after the client's last command
-BYTES_MAX: Final = 32 << 20  # of all records
+BYTES_MAX: Final = 32 << 20  # of a user's records, and as much again of its large replies
+LARGE_BYTES: Final = 4_096  # the replies of a record are large if together they exceed this
 RECORD_BYTES_MAX: Final = 8 << 20
 RECORD_BYTES: Final = 500  # estimated overhead of a record, of a reply, and of a reply's part
 REPLY_BYTES: Final = 160
 ITEM_BYTES: Final = 40
+STEP_BYTES: Final = 64  # replaces `REPLY_BYTES` in a record, from `USER_QUOTA_SEMANTICS` on
 DIGITS_MAX: Final = 18
 
 BAD_TICKET: Final = b"ERR the sequence must be a number of at most 18 digits, or NUMBER.STEP"
@@ -54,16 +57,37 @@ class Result:
         self.reply = reply
 
 
-class Record:
-    """One client's latest request."""
+class Quota:
+    """The records that can evict each other: those of one user."""
 
-    def __init__(self, first: int) -> None:
+    def __init__(self, forgotten: Forgotten) -> None:
+        self.clients: OrderedDict[bytes, None] = OrderedDict()  # least recently used first
+        self.forgotten = forgotten
+        self.size = 0  # without `large_size`
+        self.large_size = 0
+
+
+class Record:
+    """One client's latest request: a command, or a whole pipeline."""
+
+    def __init__(self, first: int, quota: Quota) -> None:
+        self.quota = quota
         self.first = first  # the sequence of the client's first request
         self.sequence = first
         self.used_ms = -1
-        self.size = 0  # of `results`
+        self.size = 0  # of `replies`
         self.dropped_step = -1  # the steps up to this one may have run, without a result
-        self.results: dict[int, Result] = {}  # by step
+        self.last_step = -1  # the highest that has run
+        self.steps: list[int] = []  # step << 32 | checksum, in the order of `replies`
+        self.replies: list[Kept] = []
+        self.positions: dict[int, int] = {}  # by step; only repeats need it, so they fill it
+
+    def result_of(self, step: int) -> Result | None:
+        """Return what is stored for a step."""
+        for position in range(len(self.positions), len(self.steps)):
+            self.positions[self.steps[position] >> 32] = position
+        at = self.positions.get(step)
+        return None if at is None else Result(self.steps[at] & 0xFFFFFFFF, self.replies[at])
 
 
 class Requests:
@@ -71,8 +95,11 @@ class Requests:
 
     def __init__(self) -> None:
         self.records: OrderedDict[bytes, Record] = OrderedDict()
-        self.forgotten = Forgotten()
+        self.forgotten = Forgotten()  # of any user: before the quotas, or by a restored source
         self.size = 0
+        self._has_user_quotas = False
+        self._shared = Quota(self.forgotten)
+        self._quotas: dict[bytes, Quota] = {}
         self.repeats = 0  # a node-local statistic
         # What `find` looked up last; `store` goes on from there.
         self._client = b""
@@ -92,14 +119,16 @@ class Requests:
             self._client, self._record = client, self.records.get(client)
         record = self._record
         if record is None:
-            if self.forgotten.may_have_run(client, self._sequence):
-                raise CommandError(EXPIRED % self.forgotten.horizon)
-            return None
-        if self._sequence > record.sequence:
+            own = self._quotas.get(_user_of(client), self._shared).forgotten
+            for forgotten in (own, self.forgotten):
+                if forgotten.may_have_run(client, self._sequence):
+                    raise CommandError(EXPIRED % max(own.horizon, self.forgotten.horizon))
             return None
         if self._sequence < record.sequence:
             raise CommandError(SUPERSEDED % record.sequence)
-        result = record.results.get(self._step)
+        if self._sequence > record.sequence or self._step > record.last_step:
+            return None
+        result = record.result_of(self._step)
         if result is None:
             if self._step <= record.dropped_step:
                 raise CommandError(OVERFLOWED)
@@ -109,26 +138,28 @@ class Requests:
         self.repeats += 1
         return result
 
-    def store(self, result: Result, now_ms: int, unix_ms: int) -> None:
+    def store(self, checksum: int, reply: Kept, now_ms: int, unix_ms: int, semantics: int) -> None:
         """Store the result of the command that `find` has just admitted."""
+        if not self._has_user_quotas and semantics >= USER_QUOTA_SEMANTICS:
+            self._begin_user_quotas()
         record = self._record
         if record is None:
-            record = self._record = self.records[self._client] = Record(self._sequence)
-            self.size += RECORD_BYTES + len(self._client)
+            record = self._record = self._add_record(self._client, self._sequence)
         elif record.sequence != self._sequence:
-            record.sequence = self._sequence
-            self._clear(record, -1)
+            record.sequence, record.last_step = self._sequence, -1
+            self._drop_replies(record)
         elif record.size > RECORD_BYTES_MAX:
-            self._clear(record, max(record.dropped_step, *record.results))
+            self._drop_replies(record)
+        quota = record.quota
         if record.used_ms != now_ms:
             record.used_ms = now_ms
             self.records.move_to_end(self._client)
-        size = size_of(result.reply)
-        record.results[self._step] = result
-        record.size += size
-        self.size += size
-        while self.size > BYTES_MAX:
-            self.forget_oldest(unix_ms)
+            quota.clients.move_to_end(self._client)
+        self._add_reply(record, self._step, checksum, reply)
+        if quota.large_size > BYTES_MAX:
+            self._drop_large_replies(quota)
+        while quota.size > BYTES_MAX:
+            self._forget(next(iter(quota.clients)), unix_ms)
 
     def has_expired(self, now_ms: int) -> bool:
         """Return whether the oldest record is due to be forgotten."""
@@ -136,38 +167,112 @@ class Requests:
 
     def forget_oldest(self, unix_ms: int) -> None:
         """Drop the least recently used record."""
-        client, record = self.records.popitem(last=False)
-        self._client, self._record = b"", None
-        self.size -= RECORD_BYTES + len(client) + record.size
-        self.forgotten.add(client, record.first, record.sequence, unix_ms)
+        self._forget(next(iter(self.records)), unix_ms)
+
+    def forget_all(self, unix_ms: int) -> Iterator[bytes]:
+        """Drop all records, and yield what remains of them, as chunks for `Forgotten.merge`."""
+        while self.records:
+            self.forget_oldest(unix_ms)
+        for quota in [self._shared, *self._quotas.values()]:
+            yield from quota.forgotten.dump()
 
     def dump(self) -> Iterator[bytes]:
-        """Yield the snapshot chunks: RC and a serialized list for each record, then `forgotten`."""
+        """Yield the snapshot chunks.
+
+        RQ says that users have quotas. RC is a record, and RU a user with a chunk of its
+        `Forgotten`, each as a serialized list. The chunks of `forgotten` follow.
+        """
+        if self._has_user_quotas:
+            yield b"RQ"
         for client, record in self.records.items():
-            fields: list[Kept] = [client, record.first, record.sequence]
-            fields += [record.used_ms, record.dropped_step]
-            for step, result in record.results.items():
-                fields += [step, result.checksum, result.reply]
-            yield b"RC" + serialize(fields)
+            yield b"RC" + serialize(_fields_of(client, record))
+        for user in sorted(self._quotas):
+            for chunk in self._quotas[user].forgotten.dump():
+                yield b"RU" + serialize([user, chunk])
         yield from self.forgotten.dump()
 
     def load(self, chunk: bytes) -> None:
         """Adopt one chunk of `dump`."""
-        if chunk[:2] != b"RC":
+        if chunk == b"RQ":
+            self._has_user_quotas = True
+        elif chunk[:2] == b"RC":
+            self._load_record(deserialize(chunk[2:]))
+        elif chunk[:2] == b"RU":
+            user, inner = deserialize(chunk[2:])
+            self._quota_of(user).forgotten.load(inner)
+        else:
             self.forgotten.load(chunk)
-            return
-        fields = deserialize(chunk[2:])
-        record = self.records[fields[0]] = Record(fields[1])
-        record.sequence, record.used_ms, record.dropped_step = fields[2:5]
-        for at in range(5, len(fields), 3):
-            record.results[fields[at]] = Result(fields[at + 1], fields[at + 2])
-            record.size += size_of(fields[at + 2])
-        self.size += RECORD_BYTES + len(fields[0]) + record.size
 
-    def _clear(self, record: Record, dropped_step: int) -> None:
-        self.size -= record.size
-        record.results.clear()
-        record.size, record.dropped_step = 0, dropped_step
+    def _load_record(self, fields: list[Kept]) -> None:
+        record = self._add_record(fields[0], fields[1])
+        record.sequence, record.used_ms, record.dropped_step = fields[2:5]
+        record.last_step = record.dropped_step
+        for at in range(5, len(fields), 3):
+            self._add_reply(record, fields[at], fields[at + 1], fields[at + 2])
+
+    def _begin_user_quotas(self) -> None:
+        records, self.records = self.records, OrderedDict()
+        self._shared.clients.clear()
+        self._has_user_quotas, self.size = True, 0
+        for client, record in records.items():
+            self._load_record(_fields_of(client, record))
+        self._record = self.records.get(self._client)
+
+    def _quota_of(self, user: bytes) -> Quota:
+        if not self._has_user_quotas:
+            return self._shared
+        if user not in self._quotas:
+            self._quotas[user] = Quota(Forgotten())
+        return self._quotas[user]
+
+    def _add_record(self, client: bytes, first: int) -> Record:
+        quota = self._quota_of(_user_of(client))
+        record = self.records[client] = Record(first, quota)
+        quota.clients[client] = None
+        quota.size += RECORD_BYTES + len(client)
+        self.size += RECORD_BYTES + len(client)
+        return record
+
+    def _forget(self, client: bytes, unix_ms: int) -> None:
+        record = self.records.pop(client)
+        quota = record.quota
+        del quota.clients[client]
+        self._client, self._record = b"", None
+        self._resize(record, 0)
+        quota.size -= RECORD_BYTES + len(client)
+        self.size -= RECORD_BYTES + len(client)
+        quota.forgotten.add(client, record.first, record.sequence, unix_ms)
+
+    def _add_reply(self, record: Record, step: int, checksum: int, reply: Kept) -> None:
+        record.steps.append(step << 32 | checksum)
+        record.replies.append(reply)
+        if step > record.last_step:
+            record.last_step = step
+        saved = REPLY_BYTES - STEP_BYTES if self._has_user_quotas else 0
+        self._resize(record, record.size + size_of(reply) - saved)
+
+    def _drop_replies(self, record: Record) -> None:
+        record.steps, record.replies, record.dropped_step = [], [], record.last_step
+        record.positions.clear()
+        self._resize(record, 0)
+
+    def _drop_large_replies(self, quota: Quota) -> None:
+        """Free a quarter of the limit. The records stay, so that running pipelines can go on."""
+        for client in quota.clients:
+            record = self.records[client]
+            if record.size > LARGE_BYTES:
+                self._drop_replies(record)
+                if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:
+                    return
+
+    def _resize(self, record: Record, size: int) -> None:
+        growth, large_growth = size - record.size, 0
+        if self._has_user_quotas:
+            large_growth = _if_large(size) - _if_large(record.size)
+        record.size = size
+        record.quota.size += growth - large_growth
+        record.quota.large_size += large_growth
+        self.size += growth
 
     def _parse(self, ticket: bytes) -> None:
         """Set the sequence and the step. The tickets of a pipeline differ only after the dot."""
@@ -186,6 +291,23 @@ class Requests:
                 raise CommandError(BAD_TICKET)
             step = 10 * step + digit
         self._step = step
+
+
+def _if_large(size: int) -> int:
+    return size if size > LARGE_BYTES else 0
+
+
+def _user_of(client: bytes) -> bytes:
+    """Return the user in a record's name; empty for `default`."""
+    return client.rpartition(b" ")[0]
+
+
+def _fields_of(client: bytes, record: Record) -> list[Kept]:
+    fields: list[Kept] = [client, record.first, record.sequence]
+    fields += [record.used_ms, record.dropped_step]
+    for step, reply in zip(record.steps, record.replies, strict=True):
+        fields += [step >> 32, step & 0xFFFFFFFF, reply]
+    return fields
 
 
 def size_of(reply: Kept) -> int:

@@ -10,7 +10,7 @@ from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, ScriptTooSlow
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.keyspace.positions.requests import MISMATCH, Result
+from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
@@ -122,7 +122,7 @@ class Transaction:
             if effects is None:
                 replies = reply.items if isinstance(reply, Replies) else reply
             stored = [kept(replies[at]) for at, each in enumerate(self.commands) if not each[2]]
-        remember(keyspace, ticket[1], ticket[2], Result(checksum, bounded(stored)), effects is None)
+        remember(keyspace, ticket, checksum, bounded(stored), effects is None)
         return reply
 
     def _repeat(self, keyspace: Keyspace, reply: Reply) -> Reply:
