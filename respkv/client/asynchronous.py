@@ -1,7 +1,7 @@
 """`respkv.connect_async`: the asyncio twin of `synchronous.py`."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -9,16 +9,27 @@ import redis.asyncio
 import redis.asyncio.cluster
 from redis.asyncio.connection import parse_url
 
-from respkv.client.connections import Address, Rotation, async_connection_class
-from respkv.client.queued import Queued, complete, is_part_of_request
-from respkv.client.request import RETRY_SECONDS, Name, Request, Retries, with_own_names
+from respkv.client.connections import Address, Rotation, connection_class, retries_of
+from respkv.client.queued import Queued, is_part_of_request
+from respkv.client.request import (
+    RETRY_SECONDS,
+    Name,
+    Request,
+    Retries,
+    adopt,
+    current_request,
+    with_own_names,
+)
+from respkv.client.transactions import AsyncStrategy, corrected
 from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
+from respkv.client.versions import check_redis_py
 
 
 async def connect_async(
     url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
 ) -> Any:
     """Like `respkv.connect`, for `redis.asyncio`. Close the client with `await client.aclose()`."""
+    check_redis_py()
     if cluster is None:
         async with _plain(url, Retries(False, retry_seconds), probe_settings(settings)) as probe:
             cluster = shows_cluster_mode(await probe.execute_command("HELLO"))
@@ -31,7 +42,7 @@ async def connect_async(
     client.retries, client.addresses = retries, addresses
     # The constructor takes no connection class.
     manager = client.nodes_manager
-    kind = async_connection_class(manager.connection_kwargs["connection_class"], Rotation([]))
+    kind = connection_class(manager.connection_kwargs["connection_class"], retries, Rotation([]))
     manager.connection_kwargs["connection_class"] = kind
     manager.startup_nodes.clear()
     return await _run(Request(retries), client.initialize)
@@ -41,11 +52,11 @@ def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> Any:
     url, addresses = split_url(url)
     settings = {**parse_url(url), **settings}
     base = settings.get("connection_class", redis.asyncio.Connection)
-    settings["connection_class"] = async_connection_class(base, Rotation(addresses))
+    settings["connection_class"] = connection_class(base, retries, Rotation(addresses))
     is_single = settings.pop("single_connection_client", False)
     pool = redis.asyncio.ConnectionPool(**settings)
     client = Redis(connection_pool=pool, single_connection_client=is_single)
-    client.auto_close_connection_pool, client.retries = True, retries
+    client.auto_close_connection_pool = True
     return client
 
 
@@ -61,23 +72,29 @@ async def _run(request: Request, attempt: Callable[[], Any]) -> Any:
 
 
 async def _call(client: Any, execute: Any, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
-    if isinstance(args[0], Name):  # redis-py repeats a part of the current request
+    # With a `Name`, redis-py repeats a part of the current request.
+    if client.retries is None or (isinstance(args[0], Name) and current_request()):
         return await execute(*args, **options)
-    request, args = client.retries.request_for(args)
-    return await _run(request, partial(execute, *args, **options))
+    request = Request(client.retries)
+    return await _run(request, partial(execute, *request.named(args), **options))
 
 
-async def _execute(pipeline: Any, execute: Callable[[], Any]) -> Any:
+async def _execute(
+    pipeline: Any, execute: Any, raise_on_error: bool = True, *args: Any, **options: Any
+) -> Any:
     if is_part_of_request(pipeline):
-        return await execute()
+        return await execute(raise_on_error, *args, **options)
     request = Request(pipeline.retries)
     queued = Queued(pipeline, request)
 
-    async def attempt() -> Any:
-        queued.begin_attempt()
-        return complete(await execute())
+    async def attempt() -> None:
+        while True:
+            queued.begin_attempt()
+            if queued.end_attempt(await execute(False, *args, **options)):
+                return
 
-    return await _run(request, attempt)
+    await _run(request, attempt)
+    return queued.replies(raise_on_error)
 
 
 class Pipeline(redis.asyncio.client.Pipeline):
@@ -85,7 +102,7 @@ class Pipeline(redis.asyncio.client.Pipeline):
 
     async def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
-        return await _execute(self, partial(super().execute, *args, **options))
+        return await _execute(self, super().execute, *args, **options)
 
 
 class ClusterPipeline(redis.asyncio.cluster.ClusterPipeline):
@@ -93,13 +110,16 @@ class ClusterPipeline(redis.asyncio.cluster.ClusterPipeline):
 
     async def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
-        return await _execute(self, partial(super().execute, *args, **options))
+        return await _execute(self, super().execute, *args, **options)
 
 
 class Redis(redis.asyncio.Redis):
     """The client for standalone and replicated mode."""
 
-    retries: Retries
+    @property
+    def retries(self) -> Retries | None:
+        """The pool's, so a library can rebuild the client from its class and a pool."""
+        return retries_of(self.connection_pool)
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Run a command."""
@@ -107,18 +127,14 @@ class Redis(redis.asyncio.Redis):
 
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
-        return self.retries.adopt(super().pipeline(*args, **options), Pipeline)
-
-    def client(self) -> Any:
-        """Return a client with a connection of its own."""
-        return self.retries.adopt(super().client(), Redis)
+        return adopt(super().pipeline(*args, **options), Pipeline, self.retries)
 
 
 class RedisCluster(redis.asyncio.cluster.RedisCluster):
     """The client for cluster mode."""
 
-    retries: Retries
-    addresses: list[Address]
+    retries: Retries | None = None  # unless `connect_async` has made it
+    addresses: Sequence[Address] = ()
 
     async def initialize(self, *args: Any, **options: Any) -> Any:
         """Load the slot map. The URL's nodes are always asked: redis-py forgets those that fail."""
@@ -134,7 +150,8 @@ class RedisCluster(redis.asyncio.cluster.RedisCluster):
 
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
-        return self.retries.adopt(super().pipeline(*args, **options), ClusterPipeline)
+        pipeline = corrected(super().pipeline(*args, **options), AsyncStrategy)
+        return adopt(pipeline, ClusterPipeline, self.retries)
 
     def _split_multi_shard_command(self, *args: Any) -> Any:
         return with_own_names(args[0], super()._split_multi_shard_command(*args))

@@ -54,6 +54,13 @@ BLOCKING: Final = frozenset(
 )
 # A repeat would act on another node, or on a connection that has none of the earlier writes.
 _NODE_BOUND: Final = frozenset("DEBUG FAILOVER MIGRATE SHUTDOWN WAIT WAITAOF".split())
+# Reads whose first argument is not their only key
+_MANY_KEYS: Final = tuple(
+    "EXISTS LCS MEMORY MGET OBJECT PFCOUNT SDIFF SINTER SUNION TOUCH XINFO XREAD ZDIFF ZINTER "
+    "ZUNION".split()
+)
+_UNNAMED_KEYS: Final = ("CLUSTERSCAN", "EVAL", "FCALL", "FLUSH", "SORT_RO", "SWAPDB")
+SCRIPTS: Final = ("EVAL", "FCALL")  # prefixes
 _CONTAINERS: Final = {
     name.partition("|")[0] for name in WRITES | KEYLESS_WRITES | READS if "|" in name
 }
@@ -80,9 +87,52 @@ def kind_of(args: Sequence[Any], is_cluster: bool) -> Kind:
         return Kind.UNREPEATABLE
     if name in KEYLESS_WRITES:
         return Kind.UNREPEATABLE if is_cluster else Kind.WRITE
-    if is_cluster and name.startswith(("EVAL", "FCALL")) and "0" in map(_word, rest[1:2]):
+    if is_cluster and name.startswith(SCRIPTS) and "0" in map(_word, rest[1:2]):
         return Kind.OTHER
     return Kind.WRITE if name in WRITES else Kind.READ if name in READS else Kind.OTHER
+
+
+class LaterWrites:
+    """Finds the reads of a pipeline that could see its own later writes if they were sent again.
+
+    After LRANGE and DEL, for example, a repeat would return nothing. Go from the last command to
+    the first. Every argument of a write counts as a key, which errs on the safe side.
+    """
+
+    def __init__(self) -> None:
+        self.unexamined: list[Sequence[Any]] = []  # most pipelines have no read before a write
+        self._changed: set[bytes] = set()
+        self._renewed: set[bytes] = set()  # only their TTL changes
+        self._changes_all = False
+
+    def affect(self, read: Sequence[Any]) -> bool:
+        """Return whether the writes may change the reply to a read."""
+        while self.unexamined:
+            write = self.unexamined.pop()
+            name, *words = _words_of(write)
+            self._changes_all |= _word(name).startswith(_UNNAMED_KEYS)
+            is_expire = name.upper() in (b"EXPIRE", b"PEXPIRE") and len(words) > 1
+            is_renewal = is_expire and not words[1].startswith((b"0", b"-"))
+            (self._renewed if is_renewal else self._changed).update(words)
+        if self._changes_all or not (self._changed or self._renewed):
+            return self._changes_all
+        name, *words = _words_of(read)
+        command = _word(name)
+        keys = words if command.startswith(_MANY_KEYS) else words[:1]
+        return (
+            command.startswith(_UNNAMED_KEYS)
+            or not self._changed.isdisjoint(keys)
+            or (command.endswith(("TTL", "EXPIRETIME")) and not self._renewed.isdisjoint(keys))
+        )
+
+
+def _words_of(args: Sequence[Any]) -> list[bytes]:
+    binary = (bytes, bytearray, memoryview)
+    first, *rest = [
+        bytes(each) if isinstance(each, binary) else str(each).encode(errors="replace")
+        for each in args
+    ]
+    return first.split() + rest
 
 
 def _has_block_option(arguments: list[Any]) -> bool:

@@ -1,8 +1,14 @@
 """The commands of a redis-py pipeline, which forgets them when an attempt fails."""
 
-from typing import Any
+from typing import Any, Final
 
-from respkv.client.request import Name, Request, is_transient
+from redis import exceptions
+
+from respkv.client.commands import Kind, LaterWrites
+from respkv.client.errors import ExpiredError, is_transient
+from respkv.client.request import Name, Request, current_request
+
+QUOTED_CHARACTERS_MAX: Final = 100
 
 
 def _queue_of(pipeline: Any) -> Any:
@@ -16,7 +22,7 @@ def _queue_of(pipeline: Any) -> Any:
 
 def is_part_of_request(pipeline: Any) -> bool:
     """Return whether redis-py itself has made this pipeline, for a command that it has split."""
-    queue = _queue_of(pipeline)
+    queue = _queue_of(pipeline) if current_request() else []
     return bool(queue) and not isinstance(queue[0], tuple) and isinstance(queue[0].args[0], Name)
 
 
@@ -25,38 +31,86 @@ class Queued:
 
     def __init__(self, pipeline: Any, request: Request) -> None:
         self._pipeline = pipeline
+        self._request = request
         self._is_explicit = getattr(pipeline, "explicit_transaction", False)
         self._scripts = getattr(pipeline, "scripts", None)
-        self._calls: list[tuple[Any, dict[str, Any]]] = []  # last to first
+        self._calls: list[tuple[Any, dict[str, Any]]] = []
         self._is_spent = False
         strategy = getattr(pipeline, "_execution_strategy", None)
-        request.is_watching = any(
-            (getattr(pipeline, "watching", False), getattr(strategy, "_watching", False))
-        )
+        is_watching = getattr(pipeline, "watching", False) or getattr(strategy, "_watching", False)
+        flag = vars(pipeline).get("transaction") or vars(pipeline).get("is_transaction")
+        is_transaction = bool(flag or self._is_explicit or hasattr(strategy, "_watching"))
+        request.is_watching = is_watching
         queue = _queue_of(pipeline)
-        for position, command in reversed(list(enumerate(queue))):
+        for position, command in enumerate(queue):
             if isinstance(command, tuple):
                 args, options = queue[position] = request.named(command[0]), command[1]
             else:
                 args = command.args = request.named(command.args)
                 options = command.options if hasattr(command, "options") else command.kwargs
             self._calls.append((args, dict(options)))
+        self._unanswered = list(range(len(queue)))
+        self._replies: list[Any] = [None] * len(queue)
+        if not is_transaction:
+            self._wrap_overwritten_reads()
+
+    def _wrap_overwritten_reads(self) -> None:
+        writes = LaterWrites()
+        for args, _ in reversed(self._calls):
+            if args[0].kind is Kind.WRITE:
+                writes.unexamined.append(args)
+            elif args[0].kind is Kind.READ and writes.affect(args):
+                args[0].kind = Kind.WRITE
 
     def begin_attempt(self) -> None:
         """Queue the commands again, unless this is the first attempt or they are still there."""
         pipeline = self._pipeline
         if self._is_spent and not _queue_of(pipeline):
+            if self._request.is_watching and not self._calls:
+                raise exceptions.WatchError("The connection was lost while watching keys")
             if self._is_explicit:
                 pipeline.multi()
             if self._scripts:
                 pipeline.scripts = self._scripts
-            for args, options in reversed(self._calls):
+            for position in self._unanswered:
+                args, options = self._calls[position]
                 pipeline.execute_command(*args, **options)
         self._is_spent = True
 
+    def end_attempt(self, replies: list[Any]) -> bool:
+        """Record the replies; return False if some commands have not run, and need a new identity.
 
-def complete(replies: list[Any]) -> list[Any]:
-    """Return a pipeline's replies, or raise a lost connection that a cluster client put there."""
-    for reply in filter(is_transient, replies):
-        raise reply
-    return replies
+        Raises:
+            RedisError: a lost connection that a cluster client has put among the replies.
+        """
+        errors = [reply for reply in replies if isinstance(reply, Exception)]
+        for error in filter(is_transient, errors):
+            raise error
+        for position, reply in zip(self._unanswered, replies, strict=True):
+            self._replies[position] = reply
+        if not errors:
+            return True
+        expired = {at for at in self._unanswered if isinstance(self._replies[at], ExpiredError)}
+        names = [args[0] for args, _ in self._calls]
+        if (
+            not expired
+            or any(name.upper() in ("MULTI", "SELECT") for name in names)
+            or not self._request.renew_identity()
+        ):
+            return True
+        later = range(min(expired), len(names))
+        self._unanswered = [at for at in later if at in expired or names[at].kind is Kind.READ]
+        return False
+
+    def replies(self, raise_on_error: bool) -> list[Any]:
+        """Return the replies, or raise the first error among them as redis-py would."""
+        for position, reply in enumerate(self._replies if raise_on_error else ()):
+            if isinstance(reply, Exception):
+                command = " ".join(
+                    each.decode(errors="replace") if isinstance(each, bytes) else str(each)
+                    for each in self._calls[position][0]
+                )
+                place = f"Command # {position + 1} ({command[:QUOTED_CHARACTERS_MAX]})"
+                reply.args = (f"{place} of pipeline caused error: {reply}", *reply.args[1:])
+                raise reply
+        return self._replies

@@ -10,28 +10,27 @@ from typing import Any, Final, Self
 
 from redis import exceptions
 
-from respkv.client.commands import Kind, kind_of
+from respkv.client.commands import SCRIPTS, Kind, kind_of
+from respkv.client.errors import MARKED_ID_SUFFIX, is_transient
 
 RETRY_SECONDS: Final = 30.0  # from the first failure
 PAUSE_SECONDS_MAX: Final = 0.5
 CLOCK_MARGIN_US: Final = 60_000_000
 
-_TRANSIENT: Final = (
-    *(exceptions.ConnectionError, exceptions.TimeoutError, exceptions.ClusterError),
-    *(exceptions.SlotNotCoveredError, exceptions.AskError),
-)
-_PERMANENT: Final = (exceptions.AuthenticationError, exceptions.MaxConnectionsError)
+_current: Final[ContextVar["Request | None"]] = ContextVar("request", default=None)
 
-current_request: Final[ContextVar["Request | None"]] = ContextVar("request", default=None)
-# redis-py answers NOSCRIPT by loading the script and calling it again. If an earlier attempt may
-# still arrive, that call must have the same ticket.
-_lacking_script: Final[ContextVar["Request | None"]] = ContextVar("lacking", default=None)
+
+def current_request() -> "Request | None":
+    """Return the running request. A task that was created during one does not keep it afterwards."""
+    request = _current.get()
+    return request if request is not None and request.is_running else None
 
 
 class Name(str):
     """The name of one command of a request."""
 
     kind = Kind.OTHER
+    is_script = False
     step = -1  # assigned when it is first sent
     _parts: dict[int, "Name"] | None = None
 
@@ -68,21 +67,8 @@ class Retries:
         self.idle: list[Identity] = []
         self._offset_us = 0  # added to a clock that is far behind the servers'
 
-    def adopt(self, made: Any, subclass: type) -> Any:
-        """Turn an object that redis-py has made into one of ours; constructors vary by version."""
-        made.__class__ = subclass
-        made.retries = self
-        return made
-
-    def request_for(self, args: tuple[Any, ...]) -> tuple["Request", tuple[Any, ...]]:
-        """Return the request for a single command, and its arguments with a `Name`."""
-        request = _lacking_script.get()
-        if request is not None and request.retries is self and request.args == args:
-            _lacking_script.set(None)
-        else:
-            request = Request(self)
-            request.args = request.named(args)
-        return request, request.args
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Retries, (self.is_cluster, self.seconds)  # a copy must not share the identities
 
     def take_identity(self) -> Identity:
         """Return an identity that no other request uses, with a new sequence."""
@@ -90,7 +76,7 @@ class Retries:
             while (identity := self.idle.pop()).process != os.getpid():
                 pass
         except IndexError:
-            identity = Identity(b64encode(os.urandom(12)).decode(), os.getpid())
+            identity = Identity(b64encode(os.urandom(12)).decode() + MARKED_ID_SUFFIX, os.getpid())
         identity.sequence = max(identity.sequence + 1, time.time_ns() // 1000 + self._offset_us)
         return identity
 
@@ -101,11 +87,18 @@ class Retries:
             self._offset_us = behind_us + CLOCK_MARGIN_US
 
 
+def adopt(pipeline: Any, subclass: type, retries: Retries | None) -> Any:
+    """Turn a pipeline that redis-py has made into one of ours; constructors vary by version."""
+    if retries is not None:
+        pipeline.__class__, pipeline.retries = subclass, retries
+    return pipeline
+
+
 class Request:
     """A context manager around all attempts."""
 
     def __init__(self, retries: Retries) -> None:
-        self.args: tuple[Any, ...] = ()  # of a single command
+        self.is_running = False
         self.is_watching = False  # it is a transaction with watched keys
         self.is_in_doubt = False  # a connection was lost after a write had been sent
         self.retries = retries
@@ -114,39 +107,45 @@ class Request:
         self._writes = False
         self._is_queueing = False  # between MULTI and EXEC
         self._is_repeatable = True
-        self._is_expired = False
+        self._expired_steps = 0
+        self._was_refused = False
+        self._has_keyless_script = False  # in cluster mode, where it cannot be wrapped
         self._failures = 0
         self._deadline = 0.0
 
     def __enter__(self) -> Self:
-        self._token = current_request.set(self)
+        self._token = _current.set(self)
+        self.is_running = True
         return self
 
-    def __exit__(self, kind: object, *_: object) -> None:
-        current_request.reset(self._token)
-        if kind is exceptions.NoScriptError and self.is_in_doubt:
-            _lacking_script.set(self)
-        elif self._identity is not None and not self._is_expired:
+    def __exit__(self, *_: object) -> None:
+        self.is_running = False
+        _current.reset(self._token)
+        if self._identity is not None and not self._expired_steps:
             self.retries.idle.append(self._identity)
 
     def named(self, args: Sequence[Any]) -> tuple[Any, ...]:
-        """Return a command's arguments with a `Name`. Pass a pipeline's commands last to first."""
+        """Return a command's arguments with a new `Name`."""
         name = Name(args[0].decode() if isinstance(args[0], bytes) else args[0])
         name.kind = kind_of(args, self.retries.is_cluster)
-        if name.kind is Kind.READ and self._writes:
-            name.kind = Kind.WRITE  # read again, it would see the writes that follow it
+        name.is_script = name.kind is not Kind.WRITE and name.upper().startswith(SCRIPTS)
         self._writes |= name.kind is Kind.WRITE
         return name, *args[1:]
 
-    def wrapped(self, args: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Return the arguments to send for a command, which may be one of redis-py's own."""
+    def wrapped(self, args: tuple[Any, ...], has_watched: bool) -> tuple[Any, ...]:
+        """Return the arguments to send for a command, which may be one of redis-py's own.
+
+        `has_watched`: WATCH has been sent on the connection since it was opened.
+        """
         name = args[0]
         if name == "MULTI":
             self._is_queueing = True
         elif name == "EXEC":
             self._is_queueing = False
             # Watches end with their connection, so a later attempt only asks what has happened.
-            is_settling = self.is_watching and (self._failures or self._identity is not None)
+            is_settling = self.is_watching and (
+                self._failures or self._identity is not None or not has_watched
+            )
             if self._writes or is_settling:
                 # A caller may queue MULTI and EXEC itself, several times in one pipeline.
                 step = self._step_of(name) if isinstance(name, Name) else 0
@@ -155,36 +154,65 @@ class Request:
             if self._is_queueing:
                 self._writes |= name.kind is Kind.UNREPEATABLE  # nothing blocks in a transaction
                 self._writes |= name.upper().endswith("PUBLISH")
-            elif name.kind is Kind.WRITE:
+            elif name.kind is Kind.WRITE or (
+                name.is_script and name.kind is Kind.READ and (self._writes or self._was_refused)
+            ):
                 return *self._ticket(self._step_of(name)), *name.split(), *args[1:]
             elif name.kind is Kind.UNREPEATABLE:
                 self._is_repeatable = False
+            elif name.is_script and name.kind is Kind.OTHER:
+                self._has_keyless_script = True
         return args
 
     def note_disconnect(self) -> None:
         """Record that a connection has closed."""
         self.is_in_doubt = self._identity is not None
 
-    def note_expiry(self, horizon: int) -> None:
-        """Record an ONCEEXPIRED error: the identity is of no further use."""
-        self._is_expired = True
-        self.retries.stay_above(horizon)
+    def note_refusal(self) -> bool:
+        """Record an error that asks for another attempt; return False if it is a script's result.
+
+        The server marks the errors of wrapped scripts only. So the next attempt wraps the scripts
+        that only read. In cluster mode, one without keys cannot be wrapped, but needs no leader.
+        """
+        self._was_refused = True
+        return not self._has_keyless_script or self._writes
+
+    def note_expiry(self, horizon: str) -> bool:
+        """Record ONCEEXPIRED, which ends the identity's use; return False if it may be a result."""
+        if self._identity is None or self._has_keyless_script or not horizon.isdecimal():
+            return False
+        self._expired_steps += 1
+        self.retries.stay_above(int(horizon))
+        return True
+
+    def renew_identity(self) -> bool:
+        """Go on with another identity if the expired steps have certainly never run."""
+        if self.is_in_doubt or not self._expired_steps or self._is_overdue():
+            return False
+        self._identity, self._expired_steps = None, 0
+        return True
 
     def pause_after(self, error: Exception) -> float | None:
         """Return the seconds to wait before another attempt, or None to give up."""
-        if self._is_expired and self._is_repeatable and not self.is_in_doubt and self._steps <= 1:
-            self._identity, self._is_expired = None, False  # its only write was never run
-        elif isinstance(error, exceptions.WatchError):
+        if self._is_repeatable and self._expired_steps >= self._steps and self.renew_identity():
+            self._failures += 1
+            return 0.0  # none of its writes has run
+        if isinstance(error, exceptions.WatchError):
             if self._failures or not self.is_in_doubt:
                 return None
         elif not (self._is_repeatable and is_transient(error)):
             return None
-        if not self._failures:
-            self._deadline = time.monotonic() + self.retries.seconds
-        elif time.monotonic() >= self._deadline:
+        if self._is_overdue():
             return None
         self._failures += 1
         return min(PAUSE_SECONDS_MAX, 0.005 * self._failures**2)
+
+    def _is_overdue(self) -> bool:
+        """Return whether the time for retries is over. The first call starts it."""
+        if self._deadline:
+            return time.monotonic() >= self._deadline
+        self._deadline = time.monotonic() + self.retries.seconds
+        return False
 
     def _step_of(self, name: Name) -> int:
         if name.step < 0:
@@ -194,12 +222,3 @@ class Request:
     def _ticket(self, step: int) -> tuple[str, str, str]:
         self._identity = self._identity or self.retries.take_identity()
         return "RESPKV.ONCE", self._identity.id, f"{self._identity.sequence}.{step}"
-
-
-def is_transient(error: object) -> bool:
-    """Return whether an error may pass with a failover or a restart."""
-    if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:
-        return is_transient(error.__cause__)
-    if type(error) is exceptions.RedisClusterException:
-        return "slots are not covered" in str(error) or "cannot be connected" in str(error)
-    return isinstance(error, _TRANSIENT) and not isinstance(error, _PERMANENT)

@@ -11,10 +11,20 @@ import redis
 import redis.cluster
 from redis.connection import parse_url
 
-from respkv.client.connections import Rotation, connection_class
-from respkv.client.queued import Queued, complete, is_part_of_request
-from respkv.client.request import RETRY_SECONDS, Name, Request, Retries, with_own_names
+from respkv.client.connections import Rotation, connection_class, retries_of
+from respkv.client.queued import Queued, is_part_of_request
+from respkv.client.request import (
+    RETRY_SECONDS,
+    Name,
+    Request,
+    Retries,
+    adopt,
+    current_request,
+    with_own_names,
+)
+from respkv.client.transactions import Strategy, corrected
 from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
+from respkv.client.versions import check_redis_py
 
 
 def connect(
@@ -30,7 +40,9 @@ def connect(
 
     Raises:
         redis.RedisError: no node answers within `retry_seconds`, or the login is rejected.
+        RuntimeError: the installed version of redis-py is not supported.
     """
+    check_redis_py()
     if cluster is None:
         probing = probe_settings(settings)
         with connect(url, cluster=False, retry_seconds=retry_seconds, **probing) as probe:
@@ -39,19 +51,18 @@ def connect(
     retries = Retries(cluster, retry_seconds)
     settings = {"socket_connect_timeout": CONNECT_SECONDS, **parse_url(url), **settings}
     base = settings.get("connection_class", redis.Connection)
-    settings["connection_class"] = connection_class(base, Rotation([] if cluster else addresses))
-    client: Any
-    if cluster:
-        # redis-py 5 honours `connection_class` only with a URL, and only if that does not ask for TLS.
-        url = url.replace("rediss://", "redis://", 1)
-        for name in ("host", "port", *([] if settings.get("db") else ["db"])):
-            settings.pop(name, None)
-        nodes = [redis.cluster.ClusterNode(*address) for address in addresses[1:]]
-        settings.setdefault("dynamic_startup_nodes", False)
-        create = partial(RedisCluster, url=url, startup_nodes=nodes, **settings)
-        client = _run(Request(retries), create)
-    else:
-        client = Redis.from_url(url, **settings)
+    settings["connection_class"] = connection_class(
+        base, retries, Rotation([] if cluster else addresses)
+    )
+    if not cluster:
+        return Redis.from_url(url, **settings)
+    # redis-py 5 honours `connection_class` only with a URL, and only if that does not ask for TLS.
+    url = url.replace("rediss://", "redis://", 1)
+    for name in ("host", "port", *([] if settings.get("db") else ["db"])):
+        settings.pop(name, None)
+    nodes = [redis.cluster.ClusterNode(*address) for address in addresses[1:]]
+    settings.setdefault("dynamic_startup_nodes", False)
+    client = _run(Request(retries), partial(RedisCluster, url=url, startup_nodes=nodes, **settings))
     client.retries = retries
     return client
 
@@ -68,23 +79,29 @@ def _run(request: Request, attempt: Callable[[], Any]) -> Any:
 
 
 def _call(client: Any, execute: Any, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
-    if isinstance(args[0], Name):  # redis-py repeats a part of the current request
+    # With a `Name`, redis-py repeats a part of the current request.
+    if client.retries is None or (isinstance(args[0], Name) and current_request()):
         return execute(*args, **options)
-    request, args = client.retries.request_for(args)
-    return _run(request, partial(execute, *args, **options))
+    request = Request(client.retries)
+    return _run(request, partial(execute, *request.named(args), **options))
 
 
-def _execute(pipeline: Any, execute: Callable[[], Any]) -> Any:
+def _execute(
+    pipeline: Any, execute: Any, raise_on_error: bool = True, *args: Any, **options: Any
+) -> Any:
     if is_part_of_request(pipeline):
-        return execute()
+        return execute(raise_on_error, *args, **options)
     request = Request(pipeline.retries)
     queued = Queued(pipeline, request)
 
-    def attempt() -> Any:
-        queued.begin_attempt()
-        return complete(execute())
+    def attempt() -> None:
+        while True:
+            queued.begin_attempt()
+            if queued.end_attempt(execute(False, *args, **options)):
+                return
 
-    return _run(request, attempt)
+    _run(request, attempt)
+    return queued.replies(raise_on_error)
 
 
 class Pipeline(redis.client.Pipeline):
@@ -92,7 +109,7 @@ class Pipeline(redis.client.Pipeline):
 
     def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
-        return _execute(self, partial(super().execute, *args, **options))
+        return _execute(self, super().execute, *args, **options)
 
 
 class ClusterPipeline(redis.cluster.ClusterPipeline):
@@ -100,7 +117,7 @@ class ClusterPipeline(redis.cluster.ClusterPipeline):
 
     def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
-        return _execute(self, partial(super().execute, *args, **options))
+        return _execute(self, super().execute, *args, **options)
 
     def _split_multi_shard_command(self, *args: Any) -> Any:
         return with_own_names(args[0], super()._split_multi_shard_command(*args))
@@ -109,7 +126,10 @@ class ClusterPipeline(redis.cluster.ClusterPipeline):
 class Redis(redis.Redis):
     """The client for standalone and replicated mode."""
 
-    retries: Retries
+    @property
+    def retries(self) -> Retries | None:
+        """The pool's, so a library can rebuild the client from its class and a pool."""
+        return retries_of(self.connection_pool)
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Run a command."""
@@ -117,17 +137,13 @@ class Redis(redis.Redis):
 
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
-        return self.retries.adopt(super().pipeline(*args, **options), Pipeline)
-
-    def client(self) -> Any:
-        """Return a client with a connection of its own."""
-        return self.retries.adopt(super().client(), Redis)
+        return adopt(super().pipeline(*args, **options), Pipeline, self.retries)
 
 
 class RedisCluster(redis.cluster.RedisCluster):
     """The client for cluster mode."""
 
-    retries = Retries(is_cluster=True, seconds=0)  # for the reads of the constructor
+    retries: Retries | None = None  # unless `connect` has made it
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Run a command."""
@@ -135,7 +151,8 @@ class RedisCluster(redis.cluster.RedisCluster):
 
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
-        return self.retries.adopt(super().pipeline(*args, **options), ClusterPipeline)
+        pipeline = corrected(super().pipeline(*args, **options), Strategy)
+        return adopt(pipeline, ClusterPipeline, self.retries)
 
     def _split_multi_shard_command(self, *args: Any) -> Any:
         return with_own_names(args[0], super()._split_multi_shard_command(*args))

@@ -18,12 +18,19 @@ class LossyProxy(socketserver.ThreadingTCPServer):
         self.target = 0
         self.marker = b""  # empty once the loss has happened
         self.reaches_server = True
+        self.lost = b""
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def lose(self, marker: bytes, reaches_server: bool = True) -> None:
         """Lose the reply to the next request that contains `marker`, or else that request."""
         assert not self.marker, f"no request contained {self.marker!r}"
         self.marker, self.reaches_server = marker, reaches_server
+
+    def deliver(self) -> bytes:
+        """Send the lost request after all, and return the first line of its reply."""
+        with socket.create_connection(("127.0.0.1", self.target)) as node:
+            node.sendall(self.lost)
+            return node.makefile("rb").readline()
 
     def __exit__(self, *_: object) -> None:
         self.shutdown()
@@ -41,7 +48,7 @@ class _Relay(socketserver.BaseRequestHandler):
                 if not (data := source.recv(1 << 20)):
                     return
                 if source is client and proxy.marker and proxy.marker in data:
-                    proxy.marker = b""
+                    proxy.marker, proxy.lost = b"", data
                     if proxy.reaches_server:
                         node.sendall(data + b"QUIT\r\n")
                         node.makefile("rb").read()

@@ -2,7 +2,10 @@
 
 import asyncio
 import inspect
+import pickle
 from collections.abc import Callable, Iterator
+from functools import partial
+from hashlib import sha1
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -96,6 +99,113 @@ def test_watch_error_means_that_the_transaction_did_not_run(lossy: Setup) -> Non
     assert wait(client.pipeline(transaction=True).incr("n").get("n").execute()) == [2, "2"]
 
 
+@pytest.mark.recent_redis_py
+@pytest.mark.parametrize("lost_at", [b"STRLEN", b""])
+def test_a_transaction_never_commits_without_its_watches(lossy, lost_at):
+    client, wait, proxy = lossy
+    pipeline = client.pipeline(transaction=True)
+    wait(pipeline.watch("n"))
+    wait(client.set("n", 100))
+
+    def finish():
+        if lost_at:
+            proxy.lose(lost_at)
+        else:  # as when a pool is closed or the slot map is reloaded; redis-py reconnects silently
+            strategy = getattr(pipeline, "_execution_strategy", None)
+            wait(
+                (
+                    strategy._transaction_connection
+                    if strategy is not None
+                    else pipeline.connection
+                ).disconnect()
+            )
+        wait(pipeline.strlen("n"))
+        pipeline.multi()
+        wait(pipeline.set("n", 1).execute())
+
+    with pytest.raises(redis.WatchError):
+        finish()
+    assert wait(client.incr("n")) == 101
+
+
+LIKE_REFUSALS = [
+    *("TRYAGAIN x", "CLUSTERDOWN x", "LOADING x", "BUSY x", "OOM x", "NOSCRIPT x", "MOVED x"),
+    *("ONCEEXPIRED x 999999999999999999", "ERR ONCEEXPIRED x 1", "NOAUTH x", "UNBLOCKED x"),
+    "ERR max number of clients reached",
+]
+
+
+def test_the_error_of_a_script_is_a_result_whatever_its_text(lossy, service):
+    client, wait, proxy = lossy
+    failing = "return redis.error_reply(ARGV[1])"
+    script = client.register_script(f"redis.call('INCR', KEYS[1]) {failing}")
+    has_transactions = isinstance(service, respkv.Server) or redis.VERSION >= (6, 2)
+    for text in [*LIKE_REFUSALS, f"MOVED 1 127.0.0.1:{proxy.port}"]:
+        raised = partial(pytest.raises, redis.ResponseError, match=text.split()[-1] + "$")
+        with raised():
+            wait(script(["n"], [text]))
+        proxy.lose(b"EVAL")
+        with raised():
+            wait(script(["n"], [text]))
+        for is_transaction in (False, has_transactions):
+            pipeline = client.pipeline(transaction=is_transaction)
+            with raised():
+                wait(pipeline.execute_command("EVAL", script.script, 1, "n", text).execute())
+        assert wait(client.getdel("n")) == "4", text
+    for text in LIKE_REFUSALS[:-3]:
+        with pytest.raises(redis.ResponseError):
+            wait(client.execute_command("EVAL_RO", failing, 1, "n", text))
+        with pytest.raises(redis.ResponseError):
+            wait(client.eval(failing, 0, text))
+
+
+def test_only_reads_that_the_pipeline_overwrites_are_stored(lossy, service):
+    client, wait, proxy = lossy
+    page = "x" * 100_000
+    wait(client.set("page", page))
+    wait(client.rpush("jobs", "a"))
+    before = service.client().info("stats")["once_bytes"]
+    pipeline = client.pipeline(transaction=False)
+    pipeline.get("page").ttl("page").expire("page", 99).lrange("jobs", 0, -1).delete(b"jobs")
+    proxy.lose(b"DEL")
+    assert wait(pipeline.execute()) == [page, -1, True, ["a"], 1]
+    assert service.client().info("stats")["once_bytes"] - before < 2000
+
+
+async def test_noscript_ends_a_request_for_later_tasks_and_for_its_delayed_attempt():
+    script = "return redis.call('INCR', KEYS[1])"
+    call = (sha1(script.encode()).hexdigest(), 1, "n")
+    with respkv.Server() as server, LossyProxy() as proxy:
+        proxy.target = server.port
+        async with await respkv.connect_async(f"redis://127.0.0.1:{proxy.port}") as client:
+            proxy.lose(b"EVALSHA", reaches_server=False)
+            with pytest.raises(redis.exceptions.NoScriptError):
+                await client.evalsha(*call)
+            await client.script_load(script)
+            assert proxy.deliver().startswith(b"-NOSCRIPT")
+            assert [await asyncio.create_task(client.evalsha(*call)) for _ in "abc"] == [1, 2, 3]
+
+
+def test_a_client_that_a_library_rebuilds_counts_once():
+    with respkv.Server() as server, LossyProxy() as proxy:
+        proxy.target = server.port
+        server.client().execute_command("ACL SETUSER ann on >p ~* +@write")  # no CLIENT SETINFO
+        with respkv.connect(f"redis://ann:p@127.0.0.1:{proxy.port}") as client:
+            assert client.incr("n") == 1
+            kind = pickle.loads(pickle.dumps(client.connection_pool.connection_class))
+            copy = redis.ConnectionPool(kind, **client.connection_pool.connection_kwargs)
+            for expected, rebuilt in enumerate(
+                [type(client)(connection_pool=copy), client.client()], 2
+            ):
+                proxy.lose(b"INCR")
+                assert rebuilt.incr("n") == expected
+            assert redis.Redis(connection_pool=client.connection_pool).incr("n") == 4
+            proxy.lose(b"INCR")  # this one's connections wrap nothing, so it must not retry
+            with pytest.raises(redis.ConnectionError):
+                type(client).from_url(f"redis://127.0.0.1:{proxy.port}").incr("n")
+            assert client.incr("n") == 6
+
+
 def test_a_blocking_command_is_not_repeated_and_a_slow_clock_catches_up() -> None:
     with respkv.Server() as server, LossyProxy() as proxy:
         proxy.target = server.port
@@ -132,8 +242,8 @@ def test_unusual_pipelines_count_once() -> None:
 
         horizon = (1 << 52).to_bytes(8, "little")  # the next client's clock is behind it
         server.client().execute_command("RESPKV.IMPORT", "FORGET", "k", b"RH" + horizon)
-        with pytest.raises(redis.ResponseError, match="ONCEEXPIRED"):
-            server.connect().pipeline(transaction=False).blpop("l").incr("n").execute()
+        pipeline = server.connect().pipeline(transaction=False).blpop("l").incr("n").get("n")
+        assert pipeline.execute() == [(b"l", b"a"), 1, b"1"]
         assert server.client().llen("l") == 1
 
 

@@ -1,0 +1,68 @@
+"""Distinguishes a server's refusal from a command's result, which may have the same text.
+
+An error is a result if it is inside an array, as in the reply to EXEC, or if the server has marked
+it as a script's. redis-py acts on an error's class, so a result must not get a class that makes it
+reconnect, redirect or send the command again.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+from redis import exceptions
+
+MARKED_ID_SUFFIX: Final = "!mark"  # asks the server for `SCRIPT_MARK`
+SCRIPT_MARK: Final = " (from script)"
+
+NO_LEADER: Final = ("CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ")
+_REDIRECTS: Final = ("ASK ", "MOVED ")
+# These precede the search for a stored reply, so they say nothing of an earlier attempt.
+_REFUSALS: Final = (
+    *("BUSY ", "MISCONF ", "NOPERM ", "NOREPLICAS ", "OOM ", "READONLY "),
+    "EXECABORT Transaction discarded because of: ",
+)
+_CLIENT_DENIED: Final = re.compile(r"'client\|\S+' command$")  # as in redis-py's handshake
+_TRANSIENT: Final = (
+    *(exceptions.ConnectionError, exceptions.TimeoutError, exceptions.ClusterError),
+    *(exceptions.SlotNotCoveredError, exceptions.AskError),
+)
+_PERMANENT: Final = (exceptions.AuthenticationError, exceptions.MaxConnectionsError)
+_NO_SLOT_MAP: Final = ("All slots are not covered", "Redis Cluster cannot be connected")
+
+
+class ExpiredError(exceptions.ResponseError):
+    """The server's own ONCEEXPIRED."""
+
+
+def as_result(line: str, parse: Callable[[str], Any], is_cluster: bool) -> Any:
+    """Return the exception for an error reply that is final. Its `line` is the reply's text."""
+    text = line.removesuffix(SCRIPT_MARK)
+    code = text.partition(" ")[0] + " "
+    is_misleading = (
+        code in _REDIRECTS
+        or (is_cluster and code in (*NO_LEADER, "READONLY ", "UNBLOCKED "))
+        or (code == "NOSCRIPT " and text != line)
+    )
+    error: Any = None if is_misleading else parse(text)
+    if not isinstance(error, exceptions.ResponseError):
+        error = exceptions.ResponseError(text)
+    error.line = line
+    return error
+
+
+def hides_outcome(line: str) -> bool:
+    """Return whether a refusal leaves open what an earlier attempt has done."""
+    return line.startswith(_REFUSALS) and not _CLIENT_DENIED.search(line)
+
+
+def is_transient(error: object) -> bool:
+    """Return whether an error may pass with a failover or a restart."""
+    if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:
+        return is_transient(error.__cause__)
+    if type(error) is exceptions.RedisClusterException:
+        return str(error).startswith(_NO_SLOT_MAP)
+    return (
+        isinstance(error, _TRANSIENT)
+        and not isinstance(error, _PERMANENT)
+        and not hasattr(error, "line")
+    )
