@@ -59,8 +59,8 @@ def is_transient(error: object) -> bool:
     """Return whether an error may pass with a failover or a restart."""
     if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:
         return is_transient(error.__cause__)
-    if type(error) is exceptions.RedisClusterException:
-        return str(error).startswith(_NO_SLOT_MAP)
+    if isinstance(error, exceptions.RedisClusterException) and str(error).startswith(_NO_SLOT_MAP):
+        return True
     return (
         isinstance(error, _TRANSIENT)
         and not isinstance(error, _PERMANENT)

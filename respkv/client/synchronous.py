@@ -112,15 +112,23 @@ class Pipeline(redis.client.Pipeline):
         return _execute(self, super().execute, *args, **options)
 
 
-class ClusterPipeline(redis.cluster.ClusterPipeline):
+class _Routing(redis.cluster.RedisCluster):
+    def get_default_node(self) -> Any:
+        """Before 8.0, redis-py drops a failed node's client, and then asks it for a command's keys."""
+        if (node := super().get_default_node()) is not None:
+            self.get_redis_connection(node)
+        return node
+
+    def _split_multi_shard_command(self, *args: Any) -> Any:
+        return with_own_names(args[0], super()._split_multi_shard_command(*args))
+
+
+class ClusterPipeline(_Routing, redis.cluster.ClusterPipeline):
     """A cluster pipeline or transaction that is one request."""
 
     def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
         return _execute(self, super().execute, *args, **options)
-
-    def _split_multi_shard_command(self, *args: Any) -> Any:
-        return with_own_names(args[0], super()._split_multi_shard_command(*args))
 
 
 class Redis(redis.Redis):
@@ -140,7 +148,7 @@ class Redis(redis.Redis):
         return adopt(super().pipeline(*args, **options), Pipeline, self.retries)
 
 
-class RedisCluster(redis.cluster.RedisCluster):
+class RedisCluster(_Routing):
     """The client for cluster mode."""
 
     retries: Retries | None = None  # unless `connect` has made it
@@ -153,6 +161,3 @@ class RedisCluster(redis.cluster.RedisCluster):
         """Return a pipeline."""
         pipeline = corrected(super().pipeline(*args, **options), Strategy)
         return adopt(pipeline, ClusterPipeline, self.retries)
-
-    def _split_multi_shard_command(self, *args: Any) -> Any:
-        return with_own_names(args[0], super()._split_multi_shard_command(*args))
