@@ -21,6 +21,12 @@ def _sets(pipeline: Any, count: int) -> None:
     pipeline.execute()
 
 
+def _sessions(pipeline: Any, count: int) -> None:
+    for number in range(count):
+        pipeline.hset(f"session:{number}", "user", VALUE).expire(f"session:{number}", 3600)
+    pipeline.execute()
+
+
 # What one call does, and the calls in a slice
 WORKLOADS: dict[str, tuple[Callable[[Any], object], int]] = {
     "INCR": (lambda client: client.incr("n"), 300),
@@ -29,6 +35,7 @@ WORKLOADS: dict[str, tuple[Callable[[Any], object], int]] = {
     "pipeline of 10 SETs": (lambda client: _sets(client.pipeline(False), 10), 100),
     "pipeline of 100 SETs": (lambda client: _sets(client.pipeline(False), 100), 30),
     "pipeline of 1,000 SETs": (lambda client: _sets(client.pipeline(False), 1000), 5),
+    "pipeline of 500 HSETs and EXPIREs": (lambda client: _sessions(client.pipeline(False), 500), 5),
 }
 
 

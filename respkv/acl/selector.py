@@ -208,7 +208,7 @@ class Selector:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
         if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
-            if name == b"RESPKV.NOTE":  # it accesses no data
+            if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
                 return None
             if name.startswith(b"RESPKV.IMPORT") and not (  # it runs any write, on any key
                 self.all_keys and self.allows_all_commands()

@@ -54,6 +54,17 @@ BLOCKING: Final = frozenset(
 )
 # A repeat would act on another node, or on a connection that has none of the earlier writes.
 _NODE_BOUND: Final = frozenset("DEBUG FAILOVER MIGRATE SHUTDOWN WAIT WAITAOF".split())
+# Cheap writes with short replies. A pipeline of only these is sent as one RESPKV.PIPELINE.
+SIMPLE_WRITES: Final = frozenset(
+    """
+    APPEND DECR DECRBY DEL EXPIRE EXPIREAT GEOADD HDEL HEXPIRE HINCRBY HINCRBYFLOAT HMSET HSET HSETEX
+    HSETNX INCR INCRBY INCRBYFLOAT LPUSH LREM LSET LTRIM MSET PERSIST PEXPIRE PEXPIREAT PFADD PSETEX
+    RPUSH SADD SET SETEX SETNX SREM UNLINK XACK XADD XDEL ZADD ZINCRBY ZREM ZREMRANGEBYRANK
+    ZREMRANGEBYSCORE
+    """.split()
+)
+PIPELINE: Final = "RESPKV.PIPELINE"
+PIPELINE_BYTES_MAX: Final = 1 << 20
 # Reads whose first argument is not their only key
 _MANY_KEYS: Final = tuple(
     "EXISTS LCS MEMORY MGET OBJECT PFCOUNT SDIFF SINTER SUNION TOUCH XINFO XREAD ZDIFF ZINTER "

@@ -13,7 +13,15 @@ from typing import TYPE_CHECKING, Any, Final
 from redis import exceptions
 from redis.asyncio.connection import AbstractConnection as AsyncBase
 
-from respkv.client.errors import NO_LEADER, SCRIPT_MARK, ExpiredError, as_result, hides_outcome
+from respkv.client.commands import PIPELINE
+from respkv.client.errors import (
+    NO_LEADER,
+    SCRIPT_MARK,
+    ExpiredError,
+    as_result,
+    hides_outcome,
+    unknown_outcome,
+)
 from respkv.client.request import Retries, current_request
 
 if TYPE_CHECKING:
@@ -23,7 +31,6 @@ else:
 
 Address = tuple[str, int]
 
-JOINED_BYTES_MAX: Final = 1 << 20
 _LOST: Final = (exceptions.ConnectionError, exceptions.TimeoutError)
 
 
@@ -70,6 +77,8 @@ class _Common(_Base):  # type: ignore[misc]
 
     def _wrapped(self, args: tuple[Any, ...]) -> tuple[Any, ...]:
         self._has_watched |= args[0] == "WATCH"
+        if args[0] == PIPELINE:
+            args = args[0], b"".join(super().pack_commands(args[1]))
         request = current_request()
         return args if request is None else request.wrapped(args, self._has_watched)
 
@@ -86,9 +95,7 @@ class _Common(_Base):  # type: ignore[misc]
         if line.startswith("ONCEEXPIRED ") and request.note_expiry(line.split()[-1]):
             return ExpiredError(line)
         if line.startswith(NO_LEADER) or (request.is_in_doubt and hides_outcome(line)):
-            refusal: Exception = exceptions.ConnectionError(
-                f"An earlier attempt may have run. The last one got: {line}"
-            )
+            refusal = unknown_outcome(line)
         else:
             try:
                 refusal = type(self._parser).parse_error(line)
@@ -104,9 +111,7 @@ class _Connection(_Common):
         super().send_command(*self._wrapped(args), **options)
 
     def pack_commands(self, commands: Any) -> Any:
-        chunks = super().pack_commands([self._wrapped(args) for args in commands])
-        # redis-py would send 6 kB at a time, and the server would commit each part by itself.
-        return [b"".join(chunks)] if sum(map(len, chunks)) <= JOINED_BYTES_MAX else chunks
+        return super().pack_commands([self._wrapped(args) for args in commands])
 
     def _connect(self) -> Any:
         untried = len(self.nodes)

@@ -55,6 +55,11 @@ def hides_outcome(line: str) -> bool:
     return line.startswith(_REFUSALS) and not _CLIENT_DENIED.search(line)
 
 
+def unknown_outcome(line: str) -> Exception:
+    """Return the exception for a refusal that counts as a lost connection."""
+    return exceptions.ConnectionError(f"An earlier attempt may have run. The last one got: {line}")
+
+
 def is_transient(error: object) -> bool:
     """Return whether an error may pass with a failover or a restart."""
     if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:

@@ -1,14 +1,17 @@
 """The commands of a redis-py pipeline, which forgets them when an attempt fails."""
 
+from operator import length_hint
 from typing import Any, Final
 
 from redis import exceptions
 
-from respkv.client.commands import Kind, LaterWrites
-from respkv.client.errors import ExpiredError, is_transient
+from respkv.client.commands import PIPELINE, PIPELINE_BYTES_MAX, SIMPLE_WRITES, Kind, LaterWrites
+from respkv.client.errors import ExpiredError, is_transient, unknown_outcome
 from respkv.client.request import Name, Request, current_request
 
 QUOTED_CHARACTERS_MAX: Final = 100
+GROUPED_COMMANDS_MIN: Final = 16  # fewer cost the server less with a ticket each
+FRAMING_BYTES: Final = 12  # of an argument in RESP, at most
 
 
 def _queue_of(pipeline: Any) -> Any:
@@ -24,6 +27,16 @@ def is_part_of_request(pipeline: Any) -> bool:
     """Return whether redis-py itself has made this pipeline, for a command that it has split."""
     queue = _queue_of(pipeline) if current_request() else []
     return bool(queue) and not isinstance(queue[0], tuple) and isinstance(queue[0].args[0], Name)
+
+
+def _can_be_grouped(commands: list[Any]) -> bool:
+    """The size is an estimate. If it is too low, the server refuses the group."""
+    if len(commands) < GROUPED_COMMANDS_MIN or any(
+        args[0] not in SIMPLE_WRITES for args in commands
+    ):
+        return False
+    sizes = (length_hint(word, 20) + FRAMING_BYTES for args in commands for word in args)
+    return sum(sizes) <= PIPELINE_BYTES_MAX
 
 
 class Queued:
@@ -51,8 +64,14 @@ class Queued:
             self._calls.append((args, dict(options)))
         self._unanswered = list(range(len(queue)))
         self._replies: list[Any] = [None] * len(queue)
-        if not is_transaction:
+        self._group: Name | None = None  # set while all commands are sent as one
+        if is_transaction:
+            return
+        if request.retries.is_cluster or not _can_be_grouped([args for args, _ in self._calls]):
             self._wrap_overwritten_reads()
+        else:
+            self._group = Name(PIPELINE)
+            self._group.kind = Kind.WRITE
 
     def _wrap_overwritten_reads(self) -> None:
         writes = LaterWrites()
@@ -65,7 +84,10 @@ class Queued:
     def begin_attempt(self) -> None:
         """Queue the commands again, unless this is the first attempt or they are still there."""
         pipeline = self._pipeline
-        if self._is_spent and not _queue_of(pipeline):
+        if self._group:
+            commands = [(str(args[0]), *args[1:]) for args, _ in self._calls]
+            pipeline.command_stack = [((self._group, commands), {})]
+        elif self._is_spent and not _queue_of(pipeline):
             if self._request.is_watching and not self._calls:
                 raise exceptions.WatchError("The connection was lost while watching keys")
             if self._is_explicit:
@@ -78,11 +100,13 @@ class Queued:
         self._is_spent = True
 
     def end_attempt(self, replies: list[Any]) -> bool:
-        """Record the replies; return False if some commands have not run, and need a new identity.
+        """Record the replies; return False if some commands have not run, and must be sent differently.
 
         Raises:
             RedisError: a lost connection that a cluster client has put among the replies.
         """
+        if self._group:
+            return self._end_group(replies[0])
         errors = [reply for reply in replies if isinstance(reply, Exception)]
         for error in filter(is_transient, errors):
             raise error
@@ -100,6 +124,19 @@ class Queued:
             return True
         later = range(min(expired), len(names))
         self._unanswered = [at for at in later if at in expired or names[at].kind is Kind.READ]
+        return False
+
+    def _end_group(self, reply: Any) -> bool:
+        if not isinstance(reply, Exception):
+            callbacks = self._pipeline.response_callbacks
+            for position, ((name, *_), options) in enumerate(self._calls):
+                if name in callbacks and not isinstance(reply[position], Exception):
+                    reply[position] = callbacks[name](reply[position], **options)
+            self._replies = reply
+            return True
+        if self._request.is_in_doubt:
+            raise reply if str(reply).startswith("ONCE") else unknown_outcome(str(reply))
+        self._group = None  # perhaps only some are refused, or the server is older
         return False
 
     def replies(self, raise_on_error: bool) -> list[Any]:

@@ -68,6 +68,16 @@ def test_a_repeat_gets_the_first_reply_at_any_node_and_after_restarts(
     assert int(send(cluster.leader(), "GET n")) == len(REQUESTS)
 
 
+def test_a_pipeline_with_one_ticket_runs_once_or_is_refused_as_a_whole(cluster):
+    def call(node, commands):
+        return _plain(node.call("RESPKV.ONCE", "c", "1", "RESPKV.PIPELINE", commands))
+
+    for rest in ("GET n", "BLPOP l 0", "SELECT 1", "RESPKV.SWEEP 1", "EVAL x 0", "*2", "*x"):
+        assert call(cluster.leader(), f"INCR n\r\n{rest}\r\n") == "ERR"
+    for node in [*cluster.followers(), cluster.leader()]:
+        assert call(node, "INCR n\r\nSADD n 1\r\nincr n\r\n") == [1, "WRONGTYPE", 2]
+
+
 def test_cluster_mode_routes_by_the_wrapped_keys() -> None:
     with SimulatedCluster("--cluster-partitions", "4") as cluster:
         leader = cluster.leader_of(b"n")

@@ -14,10 +14,11 @@ import redis
 
 import respkv
 import respkv.node.commands
-from respkv.client.commands import Kind, kind_of
+from respkv.client.commands import SIMPLE_WRITES, Kind, kind_of
 from respkv.client.url import split_url
 from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, WRITE
+from respkv.node.frontend.once_pipeline import NOT_SIMPLE
 from respkv.testing import Simulation, simulate
 from tests.harness.ports import listening_port
 from tests.manual.pages import examples
@@ -172,6 +173,35 @@ def test_only_reads_that_the_pipeline_overwrites_are_stored(lossy, service):
     assert service.client().info("stats")["once_bytes"] - before < 2000
 
 
+def counting(client, count):
+    pipeline = client.pipeline(transaction=False)
+    for _ in range(count):
+        pipeline.incr("n")
+    return pipeline
+
+
+def test_a_long_pipeline_of_writes_counts_once_and_fails_command_by_command(lossy):
+    client, wait, proxy = lossy
+    pipeline = counting(client, 20).set("é", 1.5).zincrby("z", 1.5, "m").sadd("n", 1)
+    proxy.lose(b"SADD")
+    *replies, error = wait(pipeline.execute(raise_on_error=False))
+    assert replies == [*range(1, 21), True, 1.5]
+    assert "WRONGTYPE" in str(error)
+    with pytest.raises(redis.ResponseError, match=r"Command # 21 \(SADD s\) .* wrong number"):
+        wait(counting(client, 20).sadd("s").execute())
+    assert wait(client.get("n")) == "40"
+
+
+def test_a_long_pipeline_needs_only_the_permissions_of_its_commands():
+    with respkv.Server() as server:
+        server.client().execute_command("ACL SETUSER ann on >p ~n +incrby")
+        client = server.connect(username="ann", password="p")
+        assert counting(client, 20).execute()[-1] == 20
+        assert server.client().info("commandstats")["cmdstat_respkv.pipeline"]["calls"] == 1
+        *_, count, error = counting(client, 20).incr("m").execute(raise_on_error=False)
+        assert (count, type(error)) == (40, redis.exceptions.NoPermissionError)
+
+
 async def test_noscript_ends_a_request_for_later_tasks_and_for_its_delayed_attempt():
     script = "return redis.call('INCR', KEYS[1])"
     call = (sha1(script.encode()).hexdigest(), 1, "n")
@@ -248,6 +278,7 @@ def test_unusual_pipelines_count_once() -> None:
 
 
 def test_the_client_knows_every_data_command() -> None:
+    assert not [name for name in SIMPLE_WRITES if TABLE[name.encode()].flags & NOT_SIMPLE]
     for each in {one for top in TABLE.values() for one in top.subcommands.values() or [top]}:
         argv = each.name.split(b"|")
         if each.flags & (CONNECTION | INTERNAL) or not (each.specs or each.flags & WRITE):
@@ -271,7 +302,9 @@ async def count(simulation: Simulation) -> None:
     while simulation.troubled:
         assert await client.incr("n") == total + 1
         assert await client.pipeline().incr("n").incr("n").execute() == [total + 2, total + 3]
-        total += 3
+        pipeline = counting(client, 20)
+        assert sorted(await pipeline.execute()) == list(range(total + 4, total + 24))
+        total += 23
         await asyncio.sleep(0.02)
 
 

@@ -318,7 +318,10 @@ def size_of(reply: Kept) -> int:
         return REPLY_BYTES + len(reply)
     if isinstance(reply, str):
         return REPLY_BYTES + len(reply)
-    return REPLY_BYTES + sum([size_of(each) - REPLY_BYTES + ITEM_BYTES for each in reply])
+    size = REPLY_BYTES
+    for each in reply:
+        size += size_of(each) - REPLY_BYTES + ITEM_BYTES
+    return size
 
 
 def serialize(reply: Kept) -> bytes:

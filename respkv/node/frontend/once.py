@@ -20,6 +20,7 @@ from respkv.commands.table import (
     ONCE_WORDS,
     READONLY,
     SCRIPT,
+    SKIP_MONITOR,
     TABLE,
     WRITE,
     Argv,
@@ -30,6 +31,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, NeedsUpgrade, WrongArity
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
+from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.admission import OUT_OF_MEMORY
@@ -37,6 +39,9 @@ from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
 ONCE: Final = TABLE[b"RESPKV.ONCE"]
+PIPELINE: Final = Command(
+    "RESPKV.PIPELINE", once, 2, WRITE | INTERNAL | SKIP_MONITOR, (), "internal", (), ()
+)
 CLIENT_ID_BYTES_MAX: Final = 128
 BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
 IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
@@ -57,6 +62,8 @@ def wrapped_call(argv: Argv) -> Argv:
 
 def resolve_wrapped(call: Argv) -> Command:
     """Like `resolve`, for a wrapped call."""
+    if call[0] == PIPELINE.name and len(call) == PIPELINE.arity:
+        return PIPELINE
     return TABLE[NOTE_COMMAND] if call[0] == NOTE_COMMAND and len(call) > 1 else resolve(call)
 
 
@@ -82,7 +89,10 @@ def check(node: Node, session: Session, command: Command, argv: Argv) -> None:
     if session.transaction is not None:
         raise CommandError(IN_MULTI)
     call, name = argv[ONCE_WORDS:], command.display_name.encode()
-    if command.flags & (CONNECTION | INTERNAL) and command.name != NOTE_COMMAND:
+    if command.flags & (CONNECTION | INTERNAL) and command.name not in (
+        NOTE_COMMAND,
+        PIPELINE.name,
+    ):
         raise CommandError(NOT_COVERED % (name, b"is not a data command"))
     if is_blocking(command, call):
         raise CommandError(NOT_COVERED % (name, b"may block"))
@@ -93,6 +103,9 @@ def check(node: Node, session: Session, command: Command, argv: Argv) -> None:
 def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     """Submit one call that has passed all checks."""
     call = argv[ONCE_WORDS:]
+    if command is PIPELINE:
+        submit_pipeline(node, session, record_name(session, argv[1]), argv[2], call[1])
+        return
     if command.flags & SCRIPT:
         command, call = node.scripts.with_source(command, call)
     argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]

@@ -1,0 +1,83 @@
+"""RESPKV.ONCE client ticket RESPKV.PIPELINE commands: many writes with one ticket and one reply.
+
+The commands are in RESP, and run as a transaction. MULTI would not do: if it were refused, as for a
+user without that permission, the commands behind it would run without a ticket.
+"""
+
+from typing import Final
+from zlib import crc32
+
+from respkv.commands.table import (
+    ADMIN,
+    BLOCKING,
+    CONNECTION,
+    DENYOOM,
+    EXPANDS,
+    INTERNAL,
+    MAY_STORE,
+    NO_MULTI,
+    SPECULATIVE,
+    WRITE,
+    Argv,
+    Command,
+    resolve,
+)
+from respkv.errors import CommandError, NeedsUpgrade
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
+from respkv.wire.request import RequestParser
+from respkv.wire.run import Run
+
+NOT_SIMPLE: Final = (
+    ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI | SPECULATIVE
+)
+BYTES_MAX: Final = 1 << 20
+BAD_PIPELINE: Final = (
+    b"ERR RESPKV.PIPELINE takes up to 1 MiB of simple writes; wrap each command instead"
+)
+
+
+def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, raw: bytes) -> None:
+    """Submit all commands, or refuse all."""
+    try:
+        runs = _parsed(raw)
+        commands = [_checked(node, session, argvs) for argvs, _ in runs]
+    except CommandError as error:
+        node.router.answer(session, error.with_traceback(None))
+        return
+    transaction = Transaction(session)
+    transaction.writes = True
+    transaction.ticket = [TICKET_COMMAND, record, ticket, b"%d" % crc32(raw)]
+    for position, command in enumerate(commands):
+        argvs = runs[position][0]
+        transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
+        node.command_stats.call(command.display_name, len(argvs))
+        for argv in argvs:
+            transaction.commands.append((command.handler, argv, False))
+    if node.monitors:
+        for _, argv, _ in transaction.commands:
+            node.monitors.report(session, resolve(argv), argv)
+    node.router.submit_transaction(session, transaction, [run[1] for run in runs], [b"EXEC"])
+
+
+def _parsed(raw: bytes) -> list[Run]:
+    parser = RequestParser(BYTES_MAX)
+    runs = parser.feed(raw) if len(raw) <= BYTES_MAX else []
+    if not runs or parser.error is not None or parser.buffered_bytes:
+        raise CommandError(BAD_PIPELINE)
+    return runs
+
+
+def _checked(node: Node, session: Session, argvs: list[Argv]) -> Command:
+    command = resolve(argvs[0])
+    if command.flags & (NOT_SIMPLE | WRITE) != WRITE or command.is_subcommand:
+        raise CommandError(BAD_PIPELINE)
+    if command.since and command.needs_upgrade(len(argvs[0]), node.semantics_in_use()):
+        raise NeedsUpgrade
+    user = session.permissions
+    if user is not None:
+        for argv in argvs:
+            if not user.prepared.surely_allows(command, argv):
+                node.users.check(session, command, argv)
+    return command
