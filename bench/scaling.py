@@ -14,10 +14,10 @@ from bench.harness.pauses import ROOT
 from bench.harness.processes import Build, die_with_parent
 from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
 from bench.report import Figure, Goal, both_builds
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
-from respkv.admin.target import Target
 from respkv.cluster.info_parser import parse_partitions
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 from respkv.wire.run import encode_command
 
 CLIENTS = 32

@@ -21,8 +21,9 @@ ROWS = {
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
     "client": 1, "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
-    "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8,
-    "backup": 8, "migration": 9, "cli": 10, "embedded": 11, "simulation": 11, "testing": 12,
+    "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "remote": 7, "admin": 8,
+    "http": 9, "backup": 9, "migration": 10, "cli": 11, "embedded": 12, "simulation": 12,
+    "testing": 13,
 }  # fmt: skip
 SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "acl", "scripts", "replica"}
 IO_MODULES = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from respkv.admin.client import Refused
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem
 from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums, quorum_problems
-from respkv.admin.target import Target
+from respkv.remote.client import Refused
+from respkv.remote.target import Target
 
 _IF_RUNNING = "If it runs, check the network, and its log for a wrong cluster secret or a TLS error"
 

@@ -4,10 +4,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from respkv.admin.backup_status import BackupStatus, backup_status
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
-from respkv.admin.target import Target
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 
 
 @dataclass

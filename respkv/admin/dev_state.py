@@ -12,7 +12,7 @@ import socket
 import stat
 from typing import TYPE_CHECKING, Any
 
-from respkv.admin.client import RespClient, Unreachable
+from respkv.remote.client import RespClient, Unreachable
 
 if TYPE_CHECKING:
     import ssl

@@ -4,11 +4,11 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.quorum import QuorumWatch
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
-from respkv.admin.target import Target
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 
 RETRYABLE_PREFIX = "TRYAGAIN "  # the metadata group is electing a leader
 

@@ -2,9 +2,9 @@
 
 from typing import Any, Final
 
-from respkv.admin.client import Refused, RespClient, Unreachable
-from respkv.admin.target import Target
 from respkv.cluster.info_parser import parse_cluster_nodes
+from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.target import Target
 
 READ_TIMEOUT_SECONDS: Final = 5.0  # a read waits for a leader for `cluster-hold-ms`
 HOPS_MAX: Final = 4

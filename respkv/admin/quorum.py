@@ -7,11 +7,11 @@ membership change can ever be committed, and only a restore into a new deploymen
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.admin.client import Refused
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem
-from respkv.admin.target import Target
 from respkv.errors import LOST_QUORUM_ADVICE
+from respkv.remote.client import Refused
+from respkv.remote.target import Target
 
 QUORUM_PAGE: Final = "docs/cluster.md#loss-of-quorum"
 

@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.quorum import QuorumWatch
-from respkv.admin.target import Target
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 
 POLL_SECONDS = 0.1
 REQUEST_TIMEOUT_SECONDS = 10.0  # a node replies sooner, with the result or TRYAGAIN

@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import plural
 from respkv.admin.replace import POLL_SECONDS, OperationTimeout
-from respkv.admin.target import Target
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 
 COMMAND: Final = "respkv cluster upgrade"
 

@@ -1,7 +1,9 @@
 """Errors of the backup tools. Each message names the cause and the next step."""
 
+from respkv.remote.errors import ToolError
 
-class BackupError(Exception):
+
+class BackupError(ToolError):
     """A backup or a restore cannot continue."""
 
 

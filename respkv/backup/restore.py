@@ -12,15 +12,12 @@ from itertools import islice
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
-from respkv.admin.client import Refused
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
 from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
+from respkv.backup.key_writer import Existing, KeyWriter
 from respkv.backup.progress import progress_bar
-from respkv.backup.writer.capacity import EVICTED, EvictionWatch, count_keys, exceeded_maxmemory
-from respkv.backup.writer.keys import Existing, KeyWriter
-from respkv.backup.writer.pipeline import Router, routing_keys
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -29,6 +26,9 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
+from respkv.remote.capacity import EVICTED, EvictionWatch, count_keys, exceeded_maxmemory
+from respkv.remote.client import Refused
+from respkv.remote.router import Router, routing_keys
 
 MARKER: Final = b"respkv:restore:unfinished"
 UNFINISHED_IMPORT: Final = "At that moment an import was unfinished, so keys may be missing."

@@ -8,13 +8,11 @@ from dataclasses import asdict
 from typing import Any
 
 from respkv.admin.check import joining_advice
-from respkv.admin.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
 from respkv.admin.owner import confirmed_owner
 from respkv.admin.quorum import quorum_problems
 from respkv.admin.replace import OperationTimeout, replace_node
-from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, finalize_upgrade
 from respkv.cli import members
 from respkv.cli.confirmation import Declined, add_yes_option, confirm_change
@@ -22,6 +20,8 @@ from respkv.cli.connection_options import add_options, tls_context, with_next_st
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
+from respkv.remote.client import Refused, RespClient, TlsFailure, Unreachable
+from respkv.remote.target import Target
 
 SLOTS = 16384
 UNANNOUNCED_RELEASE = "0.1.0"  # reported for any node that has not announced its release

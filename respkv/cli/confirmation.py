@@ -3,9 +3,9 @@
 import argparse
 import sys
 
-from respkv.admin.client import Refused
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS
-from respkv.admin.target import Target
+from respkv.remote.client import Refused
+from respkv.remote.target import Target
 
 
 class Declined(Exception):

@@ -8,12 +8,12 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, read_state, send_request
 from respkv.admin.owner import fetch_owner
 from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_status, format_table
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
+from respkv.remote.client import Refused, RespClient, Unreachable
 from respkv.system import system
 
 PORT = 6379

@@ -16,13 +16,13 @@ import sys
 import time
 from typing import Any
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, send_request, write_state
 from respkv.admin.formatting import plural
 from respkv.cli.cluster import fetch_status
 from respkv.cli.dev_certificates import DevCertificates
 from respkv.cluster.view import BUS_PORT_OFFSET
 from respkv.own_modules import run_module
+from respkv.remote.client import Refused, Unreachable
 from respkv.system import system
 
 STOP_SECONDS = 10.0

@@ -8,13 +8,13 @@ from typing import Any
 
 from respkv.admin.backup_status import backup_problems
 from respkv.admin.check import diagnose, unreachable_at
-from respkv.admin.client import Refused
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
-from respkv.admin.target import Target
 from respkv.cli.confirmation import add_yes_option, confirm_change
+from respkv.remote.client import Refused
+from respkv.remote.target import Target
 
 SUBCOMMANDS = (
     "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",

@@ -3,7 +3,6 @@
 import sys
 import time
 
-from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.health import Fields, alarms_of, not_ready_reason
 from respkv.cli.connection_options import (
     TLS_FILES,
@@ -15,6 +14,7 @@ from respkv.cli.connection_options import (
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
+from respkv.remote.client import Refused, RespClient, Unreachable
 
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]

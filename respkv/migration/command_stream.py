@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.admin.client import pack_command
+from respkv.remote.client import pack_command
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv
 

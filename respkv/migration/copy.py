@@ -6,7 +6,6 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
-from respkv.admin.client import Refused
 from respkv.backup.progress import progress_bar
 from respkv.migration.errors import BadFile, MigrationError
 from respkv.migration.files.aof import files_at, read_commands
@@ -19,6 +18,7 @@ from respkv.migration.target.deployment import FINISHED, NO_OFFSET, Deployment, 
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.remote.client import Refused
 from respkv.wire.run import Argv
 
 INCOMPLETE: Final = (

@@ -2,12 +2,12 @@
 
 from typing import Final
 
-from respkv.backup.errors import BackupError
+from respkv.remote.errors import ToolError
 
 SHOWN_BYTES: Final = 100
 
 
-class MigrationError(BackupError):
+class MigrationError(ToolError):
     """An import, an export or a comparison cannot continue."""
 
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import IO
 
 from respkv.admin.formatting import plural
-from respkv.admin.target import Target
 from respkv.backup.capture.base import create_backup
 from respkv.backup.catalog import read_catalog
 from respkv.backup.history.cut import Cut, replay
@@ -22,6 +21,7 @@ from respkv.backup.store import open_store
 from respkv.keyspace.rdb.file_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError, shown
+from respkv.remote.target import Target
 
 
 @dataclass

@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from respkv.admin.formatting import megabytes
-from respkv.backup.writer.capacity import exceeded_maxmemory
 from respkv.errors import BadDataFormat
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.containers import value_of
@@ -15,6 +14,7 @@ from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.unsupported import Unsupported
+from respkv.remote.capacity import exceeded_maxmemory
 
 SAMPLED_EVERY: Final = 31  # containers; a prime, so that a pattern in the data does not bias it
 

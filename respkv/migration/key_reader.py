@@ -4,8 +4,6 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, TypeAlias
 
-from respkv.admin.client import Refused, RespClient
-from respkv.backup.writer.pipeline import Address
 from respkv.cluster.info_parser import parse_info_value
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.functions import load_libraries
@@ -14,6 +12,8 @@ from respkv.keyspace.rdb.values import Neutral, load_value
 from respkv.keyspace.slots import slot_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import Server, time_ms_of
+from respkv.remote.client import Refused, RespClient
+from respkv.remote.router import Address
 
 SCAN_KEYS: Final = 500
 

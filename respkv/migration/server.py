@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.formatting import number_ranges
-from respkv.admin.target import Target
-from respkv.backup.writer.pipeline import TRANSIENT, Address
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.network.tls.client import client_context
+from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.router import TRANSIENT, Address
+from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 30.0
 ALL_SLOTS: Final = b"\1" * SLOTS

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from respkv.admin.target import Target
 from respkv.backup.times import now_ms
 from respkv.keyspace.positions.imports import Imports
 from respkv.migration.live.follower import Follower
 from respkv.migration.server import server_at
 from respkv.migration.target import deployment
 from respkv.migration.target.batches import ImportEnded
+from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, run, succeed, wait_past
 from tests.harness.certificates import Authority

@@ -5,7 +5,6 @@ import threading
 from contextlib import closing, suppress
 from typing import Final
 
-from respkv.admin.target import Target
 from respkv.backup.capture.nodes import Nodes
 from respkv.backup.capture.recorder import Discontinuity, Recorder, Retrier
 from respkv.backup.errors import BackupError
@@ -19,6 +18,7 @@ from respkv.backup.generation import (
 from respkv.backup.progress import progress_bar
 from respkv.backup.store.interface import Store
 from respkv.backup.times import now_ms
+from respkv.remote.target import Target
 
 ATTEMPTS: Final = 3  # a base begins again if the nodes drop entries that it needs
 

@@ -8,7 +8,6 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Final
 
-from respkv.admin.target import Target
 from respkv.backup.capture.base import newest_head, take_base
 from respkv.backup.capture.nodes import Address, Nodes
 from respkv.backup.capture.recorder import (
@@ -25,6 +24,7 @@ from respkv.backup.generation import Head, refuse_data_directory
 from respkv.backup.retention import prune
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
+from respkv.remote.target import Target
 
 ROUND_SECONDS: Final = 1.0
 LAST_ROUND_SECONDS: Final = 5.0  # how long a stopping process tries to store the last writes

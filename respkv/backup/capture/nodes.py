@@ -7,10 +7,10 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from respkv.admin.client import Refused, RespClient, Unreachable
-from respkv.admin.target import Target
 from respkv.backup.errors import BackupError
 from respkv.cluster.info_parser import parse_cluster_nodes
+from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 5.0
 POLL_SECONDS: Final = 1.0  # how long a poll waits for a node that may lead a partition

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Final
 from zlib import crc32
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import number_ranges
 from respkv.backup import generation
 from respkv.backup.capture.nodes import Nodes, Poll, ReplicaStatus
@@ -18,6 +17,7 @@ from respkv.backup.objects import write_object
 from respkv.backup.store.interface import Store
 from respkv.log.damage import LogDamaged
 from respkv.log.entry_block import pack_block, unpack_block
+from respkv.remote.client import Refused, Unreachable
 
 OBJECT_BYTES: Final = 4 << 20  # an object is written once its records exceed this
 RETRY_SECONDS: Final = 0.1

@@ -7,14 +7,14 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
-from respkv.admin.client import Refused, TlsFailure, Unreachable
-from respkv.admin.target import Target
-from respkv.backup.errors import BackupError
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.commands.common.glob import Matcher, matcher
 from respkv.errors import CommandError
+from respkv.remote.client import Refused, TlsFailure, Unreachable
+from respkv.remote.errors import ToolError
+from respkv.remote.target import Target
 
 URL_HELP: Final = "a directory, or s3://BUCKET/PREFIX"
 TIME_HELP: Final = "ISO 8601, local time if without a zone, or relative, such as -15m"
@@ -140,7 +140,7 @@ def run_reporting_errors(
     """Run a tool. If it fails, print why, also as JSON under --json, and return that status."""
     try:
         return run(options)
-    except (BackupError, Refused, Unreachable) as error:
+    except (ToolError, Refused, Unreachable) as error:
         message = " ".join([_explain(error), *getattr(error, "__notes__", [])])
     print(f"{program}: {message}", file=sys.stderr)
     if options.json:

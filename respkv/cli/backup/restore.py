@@ -14,9 +14,9 @@ from respkv.backup.history.cut import Cut, exactness
 from respkv.backup.history.source import History
 from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
 from respkv.backup.times import format_duration, format_time
-from respkv.backup.writer.pipeline import Router
 from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.remote.router import Router
 
 _INCOMPLETE: Final = (
     "The restore is incomplete, and the target has only some of the keys: run the same command "

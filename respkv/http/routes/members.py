@@ -16,16 +16,16 @@ from redis.exceptions import ResponseError
 from starlette.concurrency import run_in_threadpool
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-from respkv.admin.client import Refused, Unreachable
 from respkv.admin.members import submit_change
 from respkv.admin.replace import OperationTimeout, replacement_progress, submit_replacement
-from respkv.admin.target import Target
 from respkv.cluster.topology import LEAVING, METADATA
 from respkv.http.backend.client import NODE_ERRORS, Nodes
 from respkv.http.backend.connection import DEFAULT_USER
 from respkv.http.overview.collector import Collector
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import JSON, nodes_of, problems
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.target import Target
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
 

@@ -3,7 +3,6 @@
 from collections import defaultdict
 from typing import Any, Final
 
-from respkv.admin.client import Refused
 from respkv.admin.feed import (
     BATCH_EVENTS,
     FEED,
@@ -14,9 +13,10 @@ from respkv.admin.feed import (
     parse_events,
     parse_status,
 )
-from respkv.admin.target import Target
-from respkv.backup.writer.pipeline import Address, Router
 from respkv.migration.errors import MigrationError
+from respkv.remote.client import Refused
+from respkv.remote.router import Address, Router
+from respkv.remote.target import Target
 
 # Readers poll: XREAD BLOCK would need a connection for each partition, and is a log entry.
 POLL_SECONDS: Final = 0.02

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from respkv.admin.client import Refused
 from respkv.admin.feed import FEED
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.rdb.hashes import ExpiringHash
@@ -16,6 +15,7 @@ from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call
 from respkv.migration.key_reader import SCAN_KEYS, Dumped
 from respkv.migration.server import Server
+from respkv.remote.client import Refused
 
 
 class Destination:

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import Any, Final
 
-from respkv.admin.client import Refused
 from respkv.admin.feed import GAP, NOW, Cursor
 from respkv.keyspace.types.feed import FLUSHED, SWAPPED
 from respkv.migration.errors import MigrationError, ServerUnavailable
@@ -19,6 +18,7 @@ from respkv.migration.feed.client import POLL_SECONDS, FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.server import Server
+from respkv.remote.client import Refused
 
 STATUS_SECONDS: Final = 1.0
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())

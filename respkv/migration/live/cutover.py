@@ -5,8 +5,6 @@ from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass
 from typing import Final
 
-from respkv.admin.client import pack_command
-from respkv.backup.writer.pipeline import Pipeline
 from respkv.migration.compare import DEADLINE, ONLY_IN_SECOND, Comparison, Difference
 from respkv.migration.errors import MigrationError
 from respkv.migration.key_reader import KeyReader
@@ -15,6 +13,8 @@ from respkv.migration.live.followers import Followers, checked_shards
 from respkv.migration.live.pause import pause_writes, paused_writes
 from respkv.migration.server import Server, slot_ranges
 from respkv.migration.target.deployment import FINISHED, Deployment, Position, Request
+from respkv.remote.client import pack_command
+from respkv.remote.pipeline import Pipeline
 
 POLL_SECONDS: Final = 0.01
 CAUGHT_UP_SECONDS: Final = 1.0  # writes are paused only once the lag is below this

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import IO, Any, Final, TypeAlias
 
-from respkv.admin.client import Refused
 from respkv.migration.command_stream import CommandStream
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import RdbFile
@@ -24,6 +23,7 @@ from respkv.migration.target.deployment import NO_OFFSET, Deployment, Position, 
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported
+from respkv.remote.client import Refused
 
 RETRY_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open

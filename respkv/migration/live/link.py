@@ -6,13 +6,13 @@ import time
 from contextlib import suppress
 from typing import IO, Final
 
-from respkv.admin.client import Refused, pack_command
 from respkv.backup.times import now_ms
-from respkv.backup.writer.pipeline import Address
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import Progress
 from respkv.migration.live.spool import Spool, no_space
 from respkv.migration.server import Server, time_ms_of
+from respkv.remote.client import Refused, pack_command
+from respkv.remote.router import Address
 
 CHUNK_BYTES: Final = 256 << 10
 LINE_BYTES_MAX: Final = 4_096

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from respkv.backup.writer.pipeline import Address
 from respkv.cluster.info_parser import parse_info_value
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.server import Server, Shard
+from respkv.remote.router import Address
 
 LEASE_MS: Final = 10_000
 RENEWAL_SECONDS: Final = 2.0

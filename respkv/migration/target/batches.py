@@ -5,14 +5,14 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from respkv.admin.client import Refused, pack_command
-from respkv.backup.writer import capacity
-from respkv.backup.writer.pipeline import Pipeline
 from respkv.keyspace.positions.imports import EVICTED, FAILED
 from respkv.keyspace.slots import slot_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import slot_ranges
 from respkv.migration.target.deployment import COMMAND, NO_OFFSET, Deployment, Position, Request
+from respkv.remote import capacity
+from respkv.remote.client import Refused, pack_command
+from respkv.remote.pipeline import Pipeline
 
 ROUND_BYTES: Final = 256 << 10  # of all partitions; a node applies that much in about 20 ms
 

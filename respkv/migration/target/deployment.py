@@ -5,14 +5,14 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from typing import Final
 
-from respkv.admin.client import Refused
-from respkv.admin.target import Target
-from respkv.backup.writer.capacity import count_keys
-from respkv.backup.writer.pipeline import Router, routing_keys
 from respkv.cluster.view import first_slot
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import MigrationError
+from respkv.remote.capacity import count_keys
+from respkv.remote.client import Refused
+from respkv.remote.router import Router, routing_keys
+from respkv.remote.target import Target
 
 COMMAND: Final = b"RESPKV.IMPORT"
 NO_OFFSET: Final = -1  # the partition lacks a complete snapshot, so the stream cannot continue

@@ -3,14 +3,6 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from respkv.admin.client import Refused, pack_command
-from respkv.backup.writer.large_values import (
-    PIECE_BYTES,
-    Command,
-    adding_command,
-    building_commands,
-    temporary_key,
-)
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.values import Neutral, dump_value
@@ -19,6 +11,14 @@ from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
 from respkv.migration.target.translation import GEO_STORES, Translator, Write
+from respkv.remote.client import Refused, pack_command
+from respkv.remote.large_values import (
+    PIECE_BYTES,
+    Command,
+    adding_command,
+    building_commands,
+    temporary_key,
+)
 from respkv.wire.run import Argv
 
 SMALL_BYTES: Final = PIECE_BYTES // EXPANSION_MAX  # encoded; such a value fits into one command

@@ -13,9 +13,9 @@ from pathlib import Path
 import hiredis
 import pytest
 
-from respkv.admin.target import Target
 from respkv.cli.cluster import cluster as cluster_command
 from respkv.cli.confirmation import confirm_change
+from respkv.remote.target import Target
 from tests.harness.cluster import Node
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from respkv.admin.client import Refused, Unreachable
-from respkv.backup.writer.pipeline import Address, Router
 from respkv.cluster.info_parser import parse_info
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.router import Address, Router
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
 

@@ -3,7 +3,7 @@
 import json
 from typing import TYPE_CHECKING, Any
 
-from respkv.admin.client import RespClient
+from respkv.remote.client import RespClient
 
 if TYPE_CHECKING:
     import ssl

@@ -6,18 +6,19 @@ from typing import Final
 
 from hiredis import ReplyError
 
-from respkv.admin.client import Refused, pack_command
-from respkv.backup.writer.large_values import (
+from respkv.keyspace.rdb.containers import neutral_of, shift_times
+from respkv.keyspace.rdb.hashes import ExpiringHash
+from respkv.keyspace.rdb.values import Neutral, payload_of
+from respkv.keyspace.types.values import Container, Value
+from respkv.remote.client import Refused, pack_command
+from respkv.remote.large_values import (
     PIECE_BYTES,
     adding_command,
     building_commands,
     temporary_key,
 )
-from respkv.backup.writer.pipeline import Pipeline, Router
-from respkv.keyspace.rdb.containers import neutral_of, shift_times
-from respkv.keyspace.rdb.hashes import ExpiringHash
-from respkv.keyspace.rdb.values import Neutral, payload_of
-from respkv.keyspace.types.values import Container, Value
+from respkv.remote.pipeline import Pipeline
+from respkv.remote.router import Router
 
 SMALL_ELEMENTS: Final = 4_000
 # Adding to these twice gives the same value, and costs a node a fraction of what RESTORE does.

@@ -1,4 +1,4 @@
-"""Pipelines idempotent requests to the nodes that serve their keys, and repeats them on failure."""
+"""Routes commands to the nodes that serve their keys, and repeats them through failovers."""
 
 import itertools
 import time
@@ -9,22 +9,19 @@ from typing import Any, Final, TypeVar
 
 from hiredis import ReplyError
 
-from respkv.admin.client import Refused, RespClient, Unreachable, pack_command
-from respkv.admin.target import Target
-from respkv.backup.errors import BackupError
 from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.remote.client import Refused, RespClient, Unreachable, pack_command
+from respkv.remote.errors import ToolError
+from respkv.remote.target import Target
 
-BATCH_REQUESTS: Final = 4_000
-BATCH_BYTES: Final = 1 << 20
 SOCKET_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.2
 # Errors that end by themselves. MISCONF does once a snapshot has freed the log.
 TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
 
 Address = tuple[str, int]
-Request = tuple[bytes, bytes, int]  # a key, encoded commands on its slot, and their number
 Result = TypeVar("Result")
 
 
@@ -100,7 +97,7 @@ class Router:
 
         Raises:
             Refused: a command failed for good.
-            BackupError: the deployment has been unavailable for too long.
+            ToolError: the deployment has been unavailable for too long.
         """
         deadline = 0.0
         while True:
@@ -112,7 +109,7 @@ class Router:
                     raise
                 deadline = deadline or time.monotonic() + self._timeout
                 if time.monotonic() > deadline:
-                    raise BackupError(
+                    raise ToolError(
                         f"{self._name} has been unavailable for {self._timeout:g} s: {error}"
                     ) from None
             time.sleep(RETRY_SECONDS)
@@ -154,65 +151,3 @@ def _replicated_members(client: RespClient) -> list[dict[str, Any]]:
     with suppress(Refused):
         return parse_cluster_nodes(client.call_text("RESPKV.CLUSTER", "NODES"))
     return []
-
-
-class Pipeline:
-    """Sends requests in batches. One batch is in flight while the caller builds the next.
-
-    A batch that fails in part is repeated entirely, so each request must be idempotent.
-    `declined` counts the requests that found their key taken: a nil reply, or BUSYKEY.
-    """
-
-    def __init__(self, router: Router) -> None:
-        self.declined = 0
-        self._router = router
-        self._batch: list[Request] = []
-        self._batch_bytes = 0
-        self._in_flight: list[Request] = []
-        self._awaited: dict[Address, int] | None = None  # replies; None: the batch is not sent
-
-    def add(self, key: bytes, commands: bytes, count: int) -> None:
-        """Queue `count` encoded commands on one key; raises like `Router.retrying`."""
-        self._batch.append((key, commands, count))
-        self._batch_bytes += len(commands)
-        if len(self._batch) >= BATCH_REQUESTS or self._batch_bytes >= BATCH_BYTES:
-            self.send()
-
-    def flush(self) -> None:
-        """Return once all requests are acknowledged; raises like `Router.retrying`."""
-        self.send()
-        self.send()
-
-    def send(self) -> None:
-        """Send the queued requests, once the earlier ones are acknowledged."""
-        self._router.retrying(self._complete)
-        self._in_flight, self._batch, self._batch_bytes = self._batch, [], 0
-        try:
-            self._awaited = self._send()
-        except (Refused, Unreachable):  # `_complete` tries again, and reports what persists
-            self._router.close()
-
-    def _send(self) -> dict[Address, int]:
-        by_node: dict[Address, list[Request]] = {}
-        address_of = self._router.address_of
-        for request in self._in_flight:
-            by_node.setdefault(address_of(request[0]), []).append(request)
-        for address, requests in by_node.items():
-            self._router.client(address).send(b"".join([request[1] for request in requests]))
-        return {at: sum([request[2] for request in requests]) for at, requests in by_node.items()}
-
-    def _complete(self) -> None:
-        awaited, self._awaited = self._awaited, None
-        declined = 0
-        for address, count in (self._send() if awaited is None else awaited).items():
-            receive = self._router.client(address).receive
-            for _ in range(count):
-                reply = receive()
-                if reply is None:
-                    declined += 1
-                elif isinstance(reply, ReplyError):
-                    if not str(reply).startswith("BUSYKEY"):
-                        raise Refused(str(reply))
-                    declined += 1
-        self.declined += declined
-        self._in_flight = []

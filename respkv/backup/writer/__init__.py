@@ -1,1 +1,0 @@
-"""Writes keys into a running respkv of any mode, through failovers."""
