@@ -13,6 +13,13 @@ LOST_QUORUM_ADVICE: Final = (
     "backup; see docs/backup.md#lost-quorum"
 )
 
+# A TRYAGAIN reply promises that the command had no effect if, and only if, it has one of these.
+NOT_EXECUTED: Final = b"the command was not executed"
+NOT_RUN: Final = b"the command was not run"
+NOTHING_CHANGED: Final = b"nothing was changed"
+_PHRASES_OF_0_2: Final = (b"nothing was done", b"nothing of it was done")
+NO_EFFECT_PHRASES: Final = (NOT_EXECUTED, NOT_RUN, NOTHING_CHANGED, *_PHRASES_OF_0_2)
+
 
 class CommandError(Exception):
     """An error reply, identical on every replica; `text` is the error line without its '-'."""
@@ -382,7 +389,7 @@ class TryAgain(CommandError):
     Redis sends TRYAGAIN during slot migration; clients wait briefly and retry.
     """
 
-    default_text = b"TRYAGAIN The leader of this slot is changing; the command was not executed"
+    default_text = b"TRYAGAIN The leader of this slot is changing; " + NOT_EXECUTED
 
 
 class ClusterDisabled(CommandError):

@@ -8,9 +8,10 @@ from respkv.admin.formatting import megabytes, plural
 from respkv.admin.quorum import QuorumWatch
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
 from respkv.remote.client import Refused, Unreachable
+from respkv.remote.refusals import (
+    code_of,
+)
 from respkv.remote.target import Target
-
-RETRYABLE_PREFIX = "TRYAGAIN "  # the metadata group is electing a leader
 
 
 def fetch_membership(target: Target) -> dict[str, Any]:
@@ -48,7 +49,7 @@ def submit_change(
         try:
             return target.call_json("RESPKV.MEMBERS", *request)
         except Refused as refusal:
-            if not str(refusal).startswith(RETRYABLE_PREFIX):
+            if code_of(refusal) != "TRYAGAIN":  # the metadata group is electing a leader
                 raise
             reason = str(refusal)
         sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")

@@ -4,11 +4,13 @@ from typing import Any, Final
 
 from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.refusals import (
+    is_leaderless,
+)
 from respkv.remote.target import Target
 
 READ_TIMEOUT_SECONDS: Final = 5.0  # a read waits for a leader for `cluster-hold-ms`
 HOPS_MAX: Final = 4
-_NO_LEADER: Final = ("CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 
 
 def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
@@ -64,7 +66,7 @@ def _owner_after_read(target: Target, key: str) -> dict[str, Any]:
         try:
             client.call("TYPE", key)
         except Refused as refusal:  # otherwise MOVED, or a user who may not read the key
-            if str(refusal).startswith(_NO_LEADER):
+            if is_leaderless(refusal):
                 return leaderless
         except Unreachable:  # the node still holds the read
             return leaderless

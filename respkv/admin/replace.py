@@ -6,11 +6,15 @@ from typing import Any
 
 from respkv.admin.quorum import QuorumWatch
 from respkv.remote.client import Refused, Unreachable
+from respkv.remote.refusals import (
+    code_of,
+    is_brief,
+)
+from respkv.remote.slot_map import parse_moved
 from respkv.remote.target import Target
 
 POLL_SECONDS = 0.1
 REQUEST_TIMEOUT_SECONDS = 10.0  # a node replies sooner, with the result or TRYAGAIN
-RETRYABLE_PREFIXES = ("MOVED ", "TRYAGAIN ", "CLUSTERDOWN ")
 
 
 class OperationTimeout(Exception):
@@ -72,12 +76,11 @@ def submit_replacement(
             reason = "the request is still pending"
         except Refused as error:
             reason = str(error)
-            if not reason.startswith(RETRYABLE_PREFIXES):
+            if not is_brief(error):
                 raise
             recipient = target
-            if reason.startswith("MOVED "):
-                host, _, port = reason.split(" ")[2].rpartition(":")
-                recipient = target.peer(host or target.host, int(port))
+            if code_of(error) == "MOVED":
+                recipient = target.peer(*parse_moved(reason, target.host)[1])
         except Unreachable as error:
             if recipient is target:
                 raise

@@ -26,7 +26,13 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
-from respkv.remote.capacity import EVICTED, EvictionWatch, count_keys, exceeded_maxmemory
+from respkv.remote.capacity import (
+    EVICTED,
+    EvictionWatch,
+    count_keys,
+    exceeded_maxmemory,
+    node_infos,
+)
 from respkv.remote.client import Refused
 from respkv.remote.router import Router, routing_keys
 
@@ -118,7 +124,7 @@ class Restore:
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
             outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
-        evictions = EvictionWatch(router) if is_full else None
+        evictions = EvictionWatch(lambda: node_infos(router)) if is_full else None
         with progress_bar("restoring", None, " keys") as bar:
             for position in range(len(self._history.partitions)):
                 self._restore_partition(position, writer, request, bar)

@@ -1,12 +1,17 @@
 """HTTP errors as problem details (RFC 9457)."""
 
 import json
-import re
 from typing import Any, Final
 
 from redis.exceptions import ResponseError
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
+
+from respkv.remote.refusals import (
+    is_brief,
+    is_node_state,
+    is_outcome_unknown,
+)
 
 TITLES: Final = {
     400: "Bad request",
@@ -28,11 +33,6 @@ TITLES: Final = {
 }
 
 BEARER_CHALLENGE: Final = 'Bearer realm="respkv"'
-_TRANSIENT_CODES: Final = ("MOVED ", "CLUSTERDOWN ", "LOADING ", "TRYAGAIN ")
-_UNAVAILABLE_CODES: Final = ("OOM ", "MISCONF ", "BUSY ", "NOREPLICAS ", "MASTERDOWN ")
-NODE_STATE_CODES: Final = _TRANSIENT_CODES + _UNAVAILABLE_CODES
-# Any other TRYAGAIN may follow a partial effect. "done" is the wording of release 0.2.0.
-_NOT_RUN: Final = re.compile(r"was not (executed|run)|nothing (of it )?was (changed|done)")
 
 
 class Problem(Exception):
@@ -123,9 +123,9 @@ def refused(error: ResponseError) -> Problem:
             "again. Read the data, and use a new Idempotency-Key for any further write",
             title="Idempotency-Key expired",
         )
-    if isinstance(error, ScriptError) or not message.startswith(NODE_STATE_CODES):
+    if isinstance(error, ScriptError) or not is_node_state(error):
         return Problem(400, message)
-    if message.startswith(_UNAVAILABLE_CODES) or is_transient(error, may_write=True):
+    if not is_outcome_unknown(error):
         return Problem(
             503, f"{message}. Nothing was changed; try again later", {"Retry-After": "5"}
         )
@@ -137,9 +137,6 @@ def is_denial(error: ResponseError) -> bool:
     return str(error).startswith(("NOPERM ", "ERR The user executing the script can't "))
 
 
-def is_transient(error: ResponseError, may_write: bool) -> bool:
+def may_resend(error: ResponseError, may_write: bool) -> bool:
     """Return whether a node's refusal will soon pass, and the command is safe to send again."""
-    message = str(error)
-    if may_write and message.startswith("TRYAGAIN "):
-        return _NOT_RUN.search(message) is not None
-    return message.startswith(_TRANSIENT_CODES)
+    return is_brief(error) and not (may_write and is_outcome_unknown(error))

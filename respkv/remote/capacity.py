@@ -1,10 +1,12 @@
 """Checks that a target has room: it is empty, its maxmemory suffices, and it has not evicted."""
 
+from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.router import Address, Router
+from respkv.remote.router import Router
+from respkv.remote.slot_map import Address
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
 
@@ -28,23 +30,36 @@ def exceeded_maxmemory(router: Router, data_bytes: int) -> int:
     return limit if limit * (len(router.nodes) if router.is_cluster_mode else 1) < data_bytes else 0
 
 
-class EvictionWatch:
-    """Notices evictions from its creation on. No request may be in flight when it is used."""
+def node_infos(router: Router) -> dict[Address, dict[str, str]]:
+    """Return INFO of each node that replies. No request may be in flight."""
+    infos = {}
+    for address in router.nodes:
+        try:
+            infos[address] = parse_info(router.call_once(address, b"INFO").decode(errors="replace"))
+        except (Refused, Unreachable):
+            router.close()  # a late reply would be taken for that of the next request
+    return infos
 
-    def __init__(self, router: Router) -> None:
-        self._router = router
-        self._before = self._counts()
+
+class EvictionWatch:
+    """Notices evictions from its creation on, at any server whose INFO `read_infos` returns."""
+
+    def __init__(self, read_infos: Callable[[], dict[Address, dict[str, str]]]) -> None:
+        self._read_infos = read_infos
+        self._counts = {at: int(info.get("evicted_keys", 0)) for at, info in read_infos().items()}
+        self._has_evicted = False
 
     def has_evicted(self) -> bool:
-        """Return whether a reachable node has evicted keys."""
-        return any([count > self._before.get(at, count) for at, count in self._counts().items()])
+        """Return whether a node has evicted keys, or is over its limit and about to."""
+        for address, info in self._read_infos().items():
+            count = int(info.get("evicted_keys", 0))
+            # A restart or CONFIG RESETSTAT lowers the count.
+            self._has_evicted |= count not in (0, self._counts.get(address, count))
+            self._has_evicted |= _must_evict(info)
+            self._counts[address] = count
+        return self._has_evicted
 
-    def _counts(self) -> dict[Address, int]:
-        counts = {}
-        for address in self._router.nodes:
-            try:
-                info = self._router.call_once(address, b"INFO", b"stats")
-                counts[address] = int(parse_info(info.decode())["evicted_keys"])
-            except (Refused, Unreachable):
-                self._router.close()  # a late reply would be taken for that of the next request
-        return counts
+
+def _must_evict(info: dict[str, str]) -> bool:
+    used = int(info.get("used_memory", 0)) - int(info.get("mem_not_counted_for_evict", 0))
+    return info.get("maxmemory_policy") != "noeviction" and 0 < int(info.get("maxmemory", 0)) < used

@@ -1,4 +1,4 @@
-"""A minimal blocking RESP2 client for the admin tools; it imports much faster than redis-py."""
+"""A minimal blocking RESP2 client for the tools; it imports much faster than redis-py."""
 
 import os
 import socket
@@ -9,6 +9,9 @@ import hiredis
 from hiredis import ReplyError
 
 from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
+from respkv.remote.refusals import (
+    is_cluster_disabled,
+)
 
 if TYPE_CHECKING:  # slow to import, and needed only with TLS
     import ssl
@@ -148,7 +151,7 @@ class RespClient:
         try:
             return self.call("CLUSTER", *argv)
         except Refused as refusal:
-            if "cluster support disabled" not in str(refusal):
+            if not is_cluster_disabled(refusal):
                 raise
         return self.call("RESPKV.CLUSTER", *argv)
 

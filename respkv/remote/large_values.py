@@ -1,6 +1,6 @@
-"""Cuts a value that is too large for one command into commands that build it piece by piece."""
+"""Turns a value into commands: one if it is small, or several that build it piece by piece."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from itertools import count
 from typing import Final
@@ -16,6 +16,7 @@ PIECE_BYTES: Final = 1 << 20
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
 
 Command = tuple[bytes | int | float, ...]
+Dump = Callable[[Neutral], bytes]  # returns a payload for RESTORE that the target can read
 
 _ADDS: Final = {"list": b"RPUSH", "set": b"SADD", "hash": b"HSET", "zset": b"ZADD"}
 
@@ -36,14 +37,28 @@ def _tags() -> dict[int, int]:
     return tags
 
 
-def building_commands(key: bytes, value: Neutral) -> Iterator[Command]:
+def writing_commands(
+    key: bytes, value: Neutral, deadline_ms: int, is_small: bool, dump: Dump = payload_of
+) -> Iterator[Command]:
+    """Yield the commands that create an absent key. Its deadline is Unix time, or 0."""
+    if not is_small:
+        yield from building_commands(key, value, dump)
+    elif type(value[1]) is list:  # costs a node a fraction of what RESTORE does
+        yield adding_command(key, value)
+    else:
+        yield b"RESTORE", key, 0, dump(value)
+    if deadline_ms:
+        yield b"PEXPIREAT", key, deadline_ms
+
+
+def building_commands(key: bytes, value: Neutral, dump: Dump = payload_of) -> Iterator[Command]:
     """Yield the commands that build a value at an absent key."""
     name, content = value
     if name == "string":
         for at in range(0, len(content), PIECE_BYTES):
             yield b"APPEND", key, content[at : at + PIECE_BYTES]
     elif name == "stream":
-        yield from _stream_commands(key, content)
+        yield from _stream_commands(key, content, dump)
     elif isinstance(content, ExpiringHash):
         yield from _expiring_hash_commands(key, content)
     else:
@@ -84,11 +99,11 @@ def _expiring_hash_commands(key: bytes, hash_: ExpiringHash) -> Iterator[Command
             yield b"HSETEX", key, *expiry, b"FIELDS", len(piece) // 2, *piece
 
 
-def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
+def _stream_commands(key: bytes, stream: NeutralStream, dump: Dump) -> Iterator[Command]:
     """Restore the groups first: no command sets a consumer's times, or claims a deleted entry."""
     groups = NeutralStream()
     groups.groups, groups.producers = stream.groups, stream.producers
-    yield b"RESTORE", key, 0, payload_of(("stream", groups))
+    yield b"RESTORE", key, 0, dump(("stream", groups))
     for entry_id, items in stream.entries.range(0, MAX_ID, len(stream.entries)):
         yield b"XADD", key, _id_text(entry_id), *items
     yield (

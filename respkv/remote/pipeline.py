@@ -5,7 +5,11 @@ from typing import Final
 from hiredis import ReplyError
 
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.router import Address, Router
+from respkv.remote.refusals import (
+    code_of,
+)
+from respkv.remote.router import Router
+from respkv.remote.slot_map import Address
 
 BATCH_REQUESTS: Final = 4_000
 BATCH_BYTES: Final = 1 << 20
@@ -68,7 +72,7 @@ class Pipeline:
                 if reply is None:
                     declined += 1
                 elif isinstance(reply, ReplyError):
-                    if not str(reply).startswith("BUSYKEY"):
+                    if code_of(reply) != "BUSYKEY":
                         raise Refused(str(reply))
                     declined += 1
         self.declined += declined

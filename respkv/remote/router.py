@@ -9,11 +9,16 @@ from typing import Any, Final, TypeVar
 
 from hiredis import ReplyError
 
-from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.cluster.view import first_slot
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.slots import slot_of
 from respkv.remote.client import Refused, RespClient, Unreachable, pack_command
 from respkv.remote.errors import ToolError
+from respkv.remote.refusals import (
+    is_cluster_disabled,
+    is_transient,
+)
+from respkv.remote.slot_map import Address as Address
+from respkv.remote.slot_map import SlotMap, parse_members
 from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 10.0
@@ -21,7 +26,6 @@ RETRY_SECONDS: Final = 0.2
 # Errors that end by themselves. MISCONF does once a snapshot has freed the log.
 TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
 
-Address = tuple[str, int]
 Result = TypeVar("Result")
 
 
@@ -51,12 +55,12 @@ class Router:
         self._timeout = timeout
         self._db = 0
         self._clients: dict[Address, RespClient] = {}
-        self._leaders: list[Address] = []  # by slot, in cluster mode
+        self._slots = SlotMap(self.nodes[0])
         self._discover(self.nodes[0])
 
     def address_of(self, key: bytes) -> Address:
         """Return the node that serves a key."""
-        return self._leaders[slot_of(key)] if self.is_cluster_mode else self.nodes[0]
+        return self._slots.leaders[slot_of(key)] if self.is_cluster_mode else self.nodes[0]
 
     def client(self, address: Address) -> RespClient:
         """Return the connection to a node, with the current database selected."""
@@ -105,7 +109,7 @@ class Router:
                 return attempt()
             except (Refused, Unreachable) as error:
                 self.close()
-                if isinstance(error, Refused) and str(error).split()[0] not in TRANSIENT:
+                if isinstance(error, Refused) and not is_transient(error):
                     raise
                 deadline = deadline or time.monotonic() + self._timeout
                 if time.monotonic() > deadline:
@@ -131,23 +135,18 @@ class Router:
     def _discover(self, address: Address) -> None:
         with self._seed.peer(*address).connect() as client:
             try:
-                members = parse_cluster_nodes(client.call_text("CLUSTER", "NODES"))
+                listed = client.call_text("CLUSTER", "NODES")
                 self.is_cluster_mode = True
             except Refused as refusal:
-                if "cluster support disabled" not in str(refusal):
+                if not is_cluster_disabled(refusal):
                     raise
-                members = _replicated_members(client)
-        self.nodes, self._leaders = [address], [address] * SLOTS
-        for member in members:
-            at = address if member["asked"] else (member["host"] or address[0], member["port"])
-            if member["up"] and at != address:
+                listed = ""
+                with suppress(Refused):  # by a standalone server
+                    listed = client.call_text("RESPKV.CLUSTER", "NODES")
+        self.nodes, self._slots = [address], SlotMap(address)
+        for member in parse_members(listed, address[0]):
+            at = address if member.is_asked else member.address
+            if member.is_up and at != address:
                 self.nodes.append(at)
-            for first, last in member["ranges"]:
-                self._leaders[first : last + 1] = [at] * (last + 1 - first)
-
-
-def _replicated_members(client: RespClient) -> list[dict[str, Any]]:
-    """Return the members in replicated mode, and none for a standalone server."""
-    with suppress(Refused):
-        return parse_cluster_nodes(client.call_text("RESPKV.CLUSTER", "NODES"))
-    return []
+            for first, last in member.ranges:
+                self._slots.assign(first, last, at)

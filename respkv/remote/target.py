@@ -1,9 +1,10 @@
-"""The address, credentials and TLS settings that admin tools use to reach a node."""
+"""The address, credentials and TLS settings that tools use to reach a node."""
 
 import json
 from typing import TYPE_CHECKING, Any
 
 from respkv.remote.client import RespClient
+from respkv.remote.slot_map import parse_members
 
 if TYPE_CHECKING:
     import ssl
@@ -60,10 +61,4 @@ class Target:
         """Return a target for each node that this node reports as up."""
         with self.connect() as client:
             nodes = str(client.cluster("NODES"))
-        targets = []
-        for line in nodes.splitlines():
-            _, address, flags, *_ = line.split(" ")
-            host, _, ports = address.partition(",")[0].rpartition(":")
-            if "fail" not in flags:
-                targets.append(self.peer(host, int(ports.partition("@")[0])))
-        return targets
+        return [self.peer(*each.address) for each in parse_members(nodes, self.host) if each.is_up]

@@ -8,16 +8,19 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from respkv.backup.errors import BackupError
-from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.refusals import (
+    code_of,
+    is_login_refused,
+    is_unknown_command,
+)
+from respkv.remote.slot_map import Address, parse_members
 from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 5.0
 POLL_SECONDS: Final = 1.0  # how long a poll waits for a node that may lead a partition
 GRACE_SECONDS: Final = 0.1  # how long it waits for the others
 REFUSED_SECONDS: Final = 5.0  # how long a partition may be unavailable while a login is refused
-
-Address = tuple[str, int]
 
 
 class NodeLink:
@@ -146,12 +149,12 @@ class Nodes:
             if future is not None:
                 future.result()
         except Refused as refusal:
-            if "unknown command" in str(refusal):
+            if is_unknown_command(refusal):
                 raise BackupError(
                     f"the server at {self._seed.host}:{self._seed.port} does not support backups: "
                     "upgrade it to respkv 0.3.0, or stop it and use respkv restore --from-dir"
                 ) from None
-            if not str(refusal).startswith("LOADING"):  # the polls wait for that to end
+            if code_of(refusal) != "LOADING":  # the polls wait for that to end
                 raise
 
     def poll(self) -> Poll:
@@ -233,12 +236,12 @@ class Nodes:
         members = [
             member
             for status in poll.nodes
-            for member in parse_cluster_nodes(status.fields["nodes"])
+            for member in parse_members(status.fields["nodes"], self._seed.host)
         ]
         if not members:
             return False
-        replied = {member["id"] for member in members if member["asked"]}
-        by_address = {(each["host"] or self._seed.host, each["port"]): each for each in members}
+        replied = {member.id for member in members if member.is_asked}
+        by_address = {each.address: each for each in members}
         for address in (
             self._links.keys() - by_address.keys() - {(self._seed.host, self._seed.port)}
         ):
@@ -247,7 +250,7 @@ class Nodes:
         added = [
             address
             for address, member in by_address.items()
-            if member["id"] not in replied and address not in self._links
+            if member.id not in replied and address not in self._links
         ]
         self._links |= {address: NodeLink(self._seed.peer(*address)) for address in added}
         return bool(added)
@@ -259,13 +262,13 @@ def _error_of(reply: "Future[Status] | None") -> BaseException | None:
 
 def _is_denied(reply: "Future[Status] | None") -> bool:
     error = _error_of(reply)
-    return isinstance(error, Refused) and str(error).startswith(("WRONGPASS", "NOAUTH"))
+    return isinstance(error, Refused) and is_login_refused(error)
 
 
 def _problem_of(link: NodeLink, reply: "Future[Status] | None") -> str:
     error = _error_of(reply)
     if isinstance(error, Refused):
-        if "unknown command" in str(error):
+        if is_unknown_command(error):
             return f"{link.address} runs a release without backups"
         return f"{link.address} replies: {error}"
     return str(error or f"no response from {link.address}")

@@ -29,16 +29,18 @@ from respkv.http.backend.connection import (
 from respkv.http.backend.tickets import Tickets
 from respkv.http.backend.topology import Topology
 from respkv.http.problems import (
-    NODE_STATE_CODES,
     Problem,
     ScriptError,
     is_denial,
-    is_transient,
+    may_resend,
     refused,
     unavailable,
     unknown_outcome,
 )
 from respkv.keyspace.slots import slot_of
+from respkv.remote.refusals import (
+    is_node_state,
+)
 
 RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
 PAUSE_SECONDS: Final = 0.05
@@ -162,14 +164,14 @@ class Nodes:
                 replies: list[Any] = []
                 for address in leaders if slot is None else [topology.node_for(slot)]:
                     replies += await self.pool.exchange(address, [argv])
-                    if isinstance(last := replies[-1], ResponseError) and is_transient(last, False):
+                    if isinstance(last := replies[-1], ResponseError) and may_resend(last, False):
                         raise last
                 return replies
             except OSError:
                 topology.avoid(address)
                 await _pause(deadline, unavailable("No node is reachable"))
             except ResponseError as error:
-                if not is_transient(error, False):
+                if not may_resend(error, False):
                     raise
                 await _pause(deadline, unavailable(_reason_of(error)))
 
@@ -249,7 +251,7 @@ class Nodes:
                     ):
                         replies[done - 1] = ScriptError(str(last))
                         break
-                    if not is_transient(last, _may_write(commands if is_atomic else [argv])):
+                    if not may_resend(last, _may_write(commands if is_atomic else [argv])):
                         break
                     done -= 1
                 answered += replies[:done]
@@ -270,7 +272,7 @@ class Nodes:
         empty script on the same keys gets the same one.
         """
         empty = _EMPTY_SCRIPTS.get(argv[0].upper())
-        if empty is None or not str(error).startswith(NODE_STATE_CODES):
+        if empty is None or not is_node_state(error):
             return True
         try:
             (reply,) = await self.pool.exchange(address, [[argv[0], empty, *argv[2:]]])

@@ -9,7 +9,10 @@ from redis.exceptions import ResponseError
 from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import CONNECTION, INTERNAL, WRITE, Argv, keys_of, resolve
 from respkv.errors import CommandError
-from respkv.http.problems import NODE_STATE_CODES, Problem
+from respkv.http.problems import Problem
+from respkv.remote.refusals import (
+    is_node_state,
+)
 
 
 def ticket(step: int, *names: bytes) -> Argv:
@@ -46,9 +49,7 @@ class Tickets:
     def note_replies(self, commands: list[Argv], replies: list[Any]) -> None:
         """Record the commands that got no final reply."""
         for argv, reply in zip(commands, replies, strict=False):
-            is_refusal = isinstance(reply, ResponseError) and str(reply).startswith(
-                NODE_STATE_CODES
-            )
+            is_refusal = isinstance(reply, ResponseError) and is_node_state(reply)
             if is_refusal or isinstance(reply, Problem):
                 self.failed_keys.add(self._key_of(argv))
 

@@ -7,10 +7,10 @@ from typing import Final
 
 from redis.exceptions import ResponseError
 
-from respkv.cluster.info_parser import parse_cluster_nodes
-from respkv.http.backend.connection import Address, Pool
+from respkv.http.backend.connection import Pool
 from respkv.http.backend.monitor import Monitor
 from respkv.keyspace.slots import SLOTS
+from respkv.remote.slot_map import Address, SlotMap, parse_members, parse_moved, parse_slots
 
 CHECK_SECONDS: Final = 1.0  # interval between checks for unreachable nodes
 CHECK_TIMEOUT_SECONDS: Final = 0.5
@@ -31,12 +31,15 @@ class Topology:
         self.is_cluster = False
         self.refresh_due = 0.0  # by the monotonic clock
         self.reload_due = 0.0  # until then, the map is exact enough for a command without MOVED
-        self._leaders: list[Address] = []  # by slot; empty unless in cluster mode
+        self._slots = SlotMap(self.own_node)
+        self._routes_by_slot = False
         self._discovering = asyncio.Lock()
 
     def node_for(self, slot: int | None) -> Address:
         """Return where to send a command."""
-        return self._leaders[slot] if slot is not None and self._leaders else self.default_node
+        if slot is None or not self._routes_by_slot:
+            return self.default_node
+        return self._slots.leaders[slot]
 
     def partition_of(self, slot: int) -> int:
         """Return the partition that has a slot; the inverse of `first_slot`."""
@@ -44,21 +47,22 @@ class Topology:
 
     def follow(self, moved: str, sender: Address) -> int:
         """Record the leader that a MOVED reply names, and return the slot."""
-        _, slot, address = moved.split()
-        host, _, port = address.rpartition(":")
-        if not self._leaders:  # the node has been restarted in cluster mode
-            self._leaders, self.partitions, self.refresh_due = [sender] * SLOTS, 0, 0.0
-        self._leaders[int(slot)] = (host or sender[0], int(port))
-        return int(slot)
+        slot, leader = parse_moved(moved, sender[0])
+        if not self._routes_by_slot:  # the node has been restarted in cluster mode
+            self._slots, self._routes_by_slot = SlotMap(sender), True
+            self.partitions, self.refresh_due = 0, 0.0
+        self._slots.assign(slot, slot, leader)
+        return slot
 
     def avoid(self, address: Address) -> None:
         """Route a failed node's requests to another node, which serves or redirects them."""
         self.reload_due = 0.0
-        known = [*dict.fromkeys([self.own_node, *(self._leaders or self.monitor.reachable)])]
+        others = self._slots.leaders if self._routes_by_slot else self.monitor.reachable
+        known = [*dict.fromkeys([self.own_node, *others])]
         other = known[known.index(address) - 1] if address in known else known[0]
         if self.default_node == address:
             self.default_node = other
-        self._leaders = [other if each == address else each for each in self._leaders]
+        self._slots.reassign([address], other)
 
     async def refresh(self, pool: Pool) -> None:
         """Discover the mode on the first call. Later calls look for unreachable nodes.
@@ -81,9 +85,10 @@ class Topology:
         """Reload the map, and return the nodes that lead a slot; raises as `Monitor.ask` does."""
         asked = self.default_node
         leaders = []
-        for first, last, leader, *_ in await self.monitor.ask(asked, "CLUSTER", "SLOTS", also=pool):
-            leaders.append((leader[0].decode() if leader[0] else asked[0], leader[1]))
-            self._leaders[first : last + 1] = leaders[-1:] * (last + 1 - first)
+        reply = await self.monitor.ask(asked, "CLUSTER", "SLOTS", also=pool)
+        for first, last, nodes in parse_slots(reply, asked[0]):
+            leaders.append(nodes[0])
+            self._slots.assign(first, last, nodes[0])
         self.reload_due = time.monotonic() + CHECK_SECONDS
         return [*dict.fromkeys(leaders)] or [asked]
 
@@ -94,7 +99,7 @@ class Topology:
                 return
             self.is_cluster = fields.get("cluster_enabled") == "1"
             if self.is_cluster:
-                self._leaders = self._leaders or [self.own_node] * SLOTS
+                self._routes_by_slot = True
                 with contextlib.suppress(ResponseError):
                     await self.load_leaders(pool)
             if fields.get("loading") != "1":  # a joining node does not know the number yet
@@ -104,8 +109,6 @@ class Topology:
         """A frozen node accepts connections, so a request to it would wait for its timeout."""
         asked = self.default_node
         listed = await self.monitor.ask(asked, "RESPKV.CLUSTER", "NODES", also=pool)
-        nodes = parse_cluster_nodes(listed.decode())
-        down = {(node["host"] or asked[0], node["port"]) for node in nodes if not node["up"]}
-        if not down.isdisjoint(self._leaders):  # `asked` redirects to the new leaders
+        down = {each.address for each in parse_members(listed.decode(), asked[0]) if not each.is_up}
+        if self._slots.reassign(down, asked):  # `asked` redirects to the new leaders
             self.reload_due = 0.0
-            self._leaders = [asked if each in down else each for each in self._leaders]

@@ -21,7 +21,7 @@ from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
-from respkv.errors import CommandError
+from respkv.errors import NOT_RUN, CommandError
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.acl.acl_log import PASSWORD, AclLog, AclLogEntry
 from respkv.node.acl.confirmations import Confirmations
@@ -57,9 +57,7 @@ REASONS_IN_EXEC: Final = {
     CHANNEL: b"no permission to access one of the channels used as arguments",
 }
 COMMIT_POLL_SECONDS: Final = 0.005  # while a replica has applied entries that are not committed yet
-NOT_CURRENT: Final = (
-    b"TRYAGAIN no leader has confirmed this user's permissions; the command was not run"
-)
+NOT_CURRENT: Final = b"TRYAGAIN no leader has confirmed this user's permissions; " + NOT_RUN
 EMPTY_FILE: Final = "aclfile %s declares no users: loading it removes all users"
 EMPTY_FILE_OPENS: Final = (
     "aclfile {path} declares no users: loading it would remove all users, and allow access "

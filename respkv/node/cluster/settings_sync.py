@@ -12,7 +12,7 @@ from typing import Final
 
 from respkv.commands.table import resolve_logged
 from respkv.config.tokenizer import to_bytes, to_text
-from respkv.errors import CommandError
+from respkv.errors import NOTHING_CHANGED, CommandError
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.cluster_service import SettingsChange
 from respkv.node.multiraft.node_rpc import Answered
@@ -28,10 +28,10 @@ EXCHANGE: Final = b"SETTINGS"  # arguments: the sender's report and a password; 
 RETRY_SECONDS: Final = 0.05  # while there is no leader
 EDIT_RETRY_MS: Final = 1_000
 QUEUED_MAX: Final = 10_000
-TOO_MANY: Final = b"TRYAGAIN too many changes of options are waiting; nothing was changed"
+TOO_MANY: Final = b"TRYAGAIN too many changes of options are waiting; " + NOTHING_CHANGED
 NO_LEADER: Final = (
-    b"TRYAGAIN this option applies to all nodes, and no leader can commit it; nothing was changed. "
-    b"To change this node only, use RESPKV.CONFIG LOCAL option value"
+    b"TRYAGAIN this option applies to all nodes, and no leader can commit it; %b. "
+    b"To change this node only, use RESPKV.CONFIG LOCAL option value" % NOTHING_CHANGED
 )
 
 

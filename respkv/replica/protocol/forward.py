@@ -11,6 +11,7 @@ import struct
 from typing import Final
 
 from respkv.entry import FORWARDED, Entry
+from respkv.errors import NOTHING_CHANGED
 
 FORWARD: Final = 130  # message kinds; see `codec.py`
 FORWARD_ANSWER: Final = 131
@@ -28,10 +29,10 @@ REFUSED_MAX: Final = 10_000  # batches whose refusal is remembered
 RESENT_AFTER_TICKS: Final = 3  # initial retransmission timeout; it doubles with each retry
 RESENT_AFTER_TICKS_MAX: Final = 24  # bounds the wait for writes after a network partition heals
 LOST_REFUSAL: Final = (
-    b"TRYAGAIN the leader refused this command and the reason was lost; nothing was changed"
+    b"TRYAGAIN the leader refused this command and the reason was lost; " + NOTHING_CHANGED
 )
 LOST_WITH_SCRIPT: Final = (
-    b"TRYAGAIN the leader was lost while running this script; nothing was changed"
+    b"TRYAGAIN the leader was lost while running this script; " + NOTHING_CHANGED
 )
 
 _HEAD: Final = struct.Struct("<BIQQQQQB")  # kind partition sender recipient term start number ...
