@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from redis import exceptions
 from redis.asyncio.connection import AbstractConnection as AsyncBase
 
-from respkv.client.commands import PIPELINE
+from respkv.client.commands import PIPELINE, PIPELINE_BYTES_MAX
 from respkv.client.errors import (
     NO_LEADER,
     SCRIPT_MARK,
@@ -111,7 +111,9 @@ class _Connection(_Common):
         super().send_command(*self._wrapped(args), **options)
 
     def pack_commands(self, commands: Any) -> Any:
-        return super().pack_commands([self._wrapped(args) for args in commands])
+        chunks = super().pack_commands([self._wrapped(args) for args in commands])
+        # redis-py sends each chunk by itself, and each would wake the server.
+        return [b"".join(chunks)] if sum(map(len, chunks)) <= PIPELINE_BYTES_MAX else chunks
 
     def _connect(self) -> Any:
         untried = len(self.nodes)
