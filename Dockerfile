@@ -5,11 +5,12 @@ COPY . .
 RUN python -m venv /opt/respkv && RESPKV_COMPILE=1 /opt/respkv/bin/pip install --no-cache-dir '.[http,s3]'
 
 FROM python:3.13-slim
+# Group 0 may write to /data, because OpenShift runs the image as an arbitrary user of that group.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends tini \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 999 respkv && useradd --uid 999 --gid 999 --no-create-home respkv \
-    && mkdir /data && chown respkv:respkv /data
+    && mkdir /data && chown respkv:0 /data && chmod 775 /data
 COPY --from=build /opt/respkv /opt/respkv
 # Protected mode is off, as in Redis' image: it would refuse every client of a published port.
 # A configuration file, RESPKV_* variables and the command line override these defaults.

@@ -1,16 +1,17 @@
-# Prometheus alerts: list this file in rule_files. The job that scrapes /metrics must be named "respkv".
+# Prometheus alerts: list this file in rule_files. The scrape job's name must contain "respkv".
+# Aggregations drop only the labels of a node, so any other label keeps two deployments apart.
 groups:
   - name: respkv
     rules:
       - alert: RespkvNodeDown
-        expr: redis_up == 0 or up{job="respkv"} == 0 # with --http-port, the HTTP process exits with its node
+        expr: redis_up{job=~".*respkv.*"} == 0 or up{job=~".*respkv.*"} == 0 # with --http-port, the HTTP process exits with its node
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is down"
           description: "Restart the node. Other replicas serve its keys only while they have a quorum."
       - alert: RespkvPartitionWithoutLeader
-        expr: max(respkv_partitions_without_leader) > 0
+        expr: max without (instance, pod, node, host, zone) (respkv_partitions_without_leader) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -24,21 +25,21 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} alarms"
           description: "Run respkv cluster check, or see alarm_* in the node's INFO."
       - alert: RespkvLogNotWritable
-        expr: redis_aof_last_write_status == 0
+        expr: redis_aof_last_write_status{job=~".*respkv.*"} == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is refusing writes"
           description: "The WAL cannot be written. The disk may be full: see the server's log."
       - alert: RespkvFollowerSilent
-        expr: max by (peer) (respkv_raft_lag_seconds) > 30
+        expr: max without (instance, pod, node, host, zone) (respkv_raft_lag_seconds) > 30
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Follower {{ $labels.peer }} has not responded to a leader for {{ $value }} s"
           description: "New writes are under-replicated. Check the follower's disk and network."
       - alert: RespkvManyElections
-        expr: sum(increase(respkv_raft_elections_total[10m])) / sum(respkv_partitions_led) > 5
+        expr: sum without (instance, pod, node, host, zone) (increase(respkv_raft_elections_total[10m])) / sum without (instance, pod, node, host, zone) (respkv_partitions_led) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} elections per partition in 10 minutes"
@@ -51,7 +52,7 @@ groups:
           summary: "An fsync takes {{ $value }} s on {{ $labels.instance }}"
           description: "Writes wait for fsync. The disk is slow or overloaded."
       - alert: RespkvMemoryNearLimit
-        expr: redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
+        expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -65,21 +66,21 @@ groups:
           description: "Clients reject an expired certificate. Replace the file, and send the server SIGHUP."
       # A node that was down has missed the reports of the backup tools, so the lowest age is the true one.
       - alert: RespkvBackupFollowBehind
-        expr: min(respkv_backup_follow_age_seconds) > 60
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_follow_age_seconds) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "respkv backup follow is {{ $value | humanizeDuration }} behind"
           description: "Start it again, or check its output. If it was stopped permanently, run respkv backup release."
       - alert: RespkvBackupOld
-        expr: min(respkv_backup_age_seconds) > 86400
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_age_seconds) > 86400
         for: 1h # a daily backup needs time to finish
         labels: {severity: warning}
         annotations:
           summary: "The newest backup is {{ $value | humanizeDuration }} old"
           description: "Later writes cannot be restored. Check the job that runs respkv backup create or follow."
       - alert: RespkvBackupGap
-        expr: min(respkv_backup_gap_age_seconds) < 3600
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_gap_age_seconds) < 3600
         labels: {severity: warning}
         annotations:
           summary: "respkv backup follow found a gap {{ $value | humanizeDuration }} ago"

@@ -1,6 +1,6 @@
 """Runs the deployments of docs/deploy, each in namespaces of its own.
 
-python -m tests.deploy [hosts] [units] [kubernetes] [compose]
+python -m tests.deploy [hosts] [units] [kubernetes] [updates] [compose]
 """
 
 import argparse
@@ -23,6 +23,7 @@ PARTS = {  # the module, and the programs that it needs
     "hosts": ("on_hosts", ["haproxy"]),
     "units": ("units", ["systemd-analyze", "strace"]),
     "kubernetes": ("on_kubernetes", ["helm", "kubectl", "kube-apiserver", "etcd"]),
+    "updates": ("updates", ["helm", "kubectl", "kube-apiserver", "etcd"]),
     "compose": ("compose", ["docker-compose"]),
 }
 TIMED_OUT = 3  # the exit status after a timeout, which a busy machine may have caused

@@ -1,6 +1,7 @@
 """Renders the Helm chart. `python -m tests.deploy kubernetes` also installs and runs it."""
 
 import json
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -32,8 +33,8 @@ def render() -> Render:
     if helm is None:
         pytest.skip("helm is missing: install micromamba, or put helm on the PATH")
 
-    def render(release: str = "respkv", **values: Any) -> dict[str, Any]:
-        command = [helm, "template", release, DEPLOY / "helm", "--namespace=shop", "--values=-"]
+    def render(release: str = "respkv", *flags: str, chart: Path = DEPLOY / "helm", **values: Any) -> dict[str, Any]:
+        command = [helm, "template", release, chart, "--namespace=shop", "--values=-", *flags]
         given = json.dumps({"image": "respkv:test", **values})
         done = subprocess.run(command, input=given, capture_output=True, text=True)
         if done.returncode:
@@ -69,6 +70,8 @@ def test_the_example_of_the_manual_has_all_objects(render: Render) -> None:
     assert sorted(objects) == [
         "Deployment/respkv-backup", "PodDisruptionBudget/respkv", "PodMonitor/respkv",
         "Secret/respkv", "Service/respkv", "Service/respkv-nodes", "StatefulSet/respkv",
+        "ValidatingAdmissionPolicy/respkv.shop.respkv",
+        "ValidatingAdmissionPolicyBinding/respkv.shop.respkv",
     ]  # fmt: skip
     selector = objects["Service/respkv"]["spec"]["selector"]
     assert objects["StatefulSet/respkv"]["spec"]["template"]["metadata"]["labels"] == selector
@@ -145,3 +148,47 @@ def test_a_rotation_passes_the_previous_cluster_secret(render: Render, tmp_path:
 def test_unusable_values_are_refused(render: Render, values: dict[str, Any], reason: str) -> None:
     with pytest.raises(Refused, match=reason):
         render(**values)
+
+
+def test_aliases_in_a_parent_chart_share_no_object_and_no_pod(render: Render, tmp_path: Path) -> None:
+    shutil.copytree(DEPLOY / "helm", tmp_path / "charts/respkv")
+    aliases = ["respkv", "cache", "job_Queue", "unused"]
+    dependencies = [
+        {"name": "respkv", "version": "*", "alias": alias, "condition": f"{alias}.enabled"}
+        for alias in aliases
+    ]
+    parent = {"apiVersion": "v2", "name": "app", "version": "1.0.0", "dependencies": dependencies}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    common = {"image": "r", "podMonitor": {"enabled": True}, "backup": {"url": "s3://b/p"}}
+    values = {alias: {**common, "enabled": alias != "unused"} for alias in aliases}
+    objects = render("app", chart=tmp_path, **values)
+    assert len(objects) == 3 * len(render(**common))
+    names = ["app-respkv", "app-cache", "app-job-queue"]
+    pods = {name: objects[f"StatefulSet/{name}"]["spec"]["template"]["metadata"] for name in names}
+    for name in names:
+        selector = objects[f"Service/{name}"]["spec"]["selector"].items()
+        assert [each for each in names if selector <= pods[each]["labels"].items()] == [name]
+        (endpoint,) = objects[f"PodMonitor/{name}"]["spec"]["podMetricsEndpoints"]
+        assert endpoint["relabelings"][0]["replacement"] == name
+
+
+@pytest.mark.parametrize(
+    ("api", "user", "expected"),
+    [("v1", "auto", 999), ("security.openshift.io/v1", "auto", None), ("v1", "none", None), ("v1", 1000680000, 1000680000)],
+)
+def test_the_platform_can_assign_the_user(render: Render, api: str, user: str | int, expected: int | None) -> None:
+    objects = render("respkv", f"--api-versions={api}", userId=user, backup={"url": "s3://b/p"})
+    for name in ("StatefulSet/respkv", "Deployment/respkv-backup"):
+        context = objects[name]["spec"]["template"]["spec"]["securityContext"]
+        assert {context.get(key) for key in ("runAsUser", "runAsGroup", "fsGroup")} == {expected}
+        assert context["runAsNonRoot"]
+
+
+def test_the_claim_template_has_the_type_that_the_api_server_adds(render: Render) -> None:
+    (claim,) = render()["StatefulSet/respkv"]["spec"]["volumeClaimTemplates"]
+    assert (claim["apiVersion"], claim["kind"]) == ("v1", "PersistentVolumeClaim")
+
+
+@pytest.mark.parametrize("flag", ["--kube-version=1.29.0", "--set=updatePolicy=false"])
+def test_the_admission_policy_is_optional(render: Render, flag: str) -> None:
+    assert not [name for name in render("respkv", flag) if "Admission" in name]

@@ -58,5 +58,18 @@ podAnnotations: {}
 # How long a restarted pod must be ready before a rolling update stops the next one.
 minReadySeconds: 10
 
+# helm upgrade refuses an update that would stop a pod while another one is down.
+updateCheck: true
+# An admission policy makes every rolling update wait while a pod is down. It needs Kubernetes 1.30,
+# and the permission to create a ValidatingAdmissionPolicy and its binding, which are cluster-wide.
+updatePolicy: true
+
+# The pods' user, group and fsGroup: a number, or none if the platform assigns them.
+# auto: none on OpenShift, and 999 elsewhere.
+userId: auto
+
+# Replaces the chart's name or alias in the names of all objects. Fixed at installation.
+nameOverride: ""
+
 # The DNS domain of the Kubernetes cluster. Fixed at installation.
 clusterDomain: cluster.local

@@ -12,3 +12,4 @@ scrape_configs:
       credentials_file: /etc/prometheus/respkv/password
     static_configs:
       - targets: ["10.0.0.1:8080", "10.0.0.2:8080", "10.0.0.3:8080"]
+        labels: {deployment: production} # give each deployment its own entry and name

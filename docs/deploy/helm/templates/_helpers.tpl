@@ -1,8 +1,18 @@
+{{/* Distinguishes the aliases of this chart in one release. Helm puts the alias in Chart.Name. */}}
+{{- define "respkv.alias" -}}
+{{ .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" }}
+{{- end }}
+
+{{- define "respkv.nameWithoutAlias" -}}
+{{ ternary .Release.Name (printf "%s-respkv" .Release.Name) (contains "respkv" .Release.Name) }}
+{{- end }}
+
 {{/* The name of the StatefulSet, and the prefix of all other names. A pod's revision label, which
 adds 11 characters to it, may have 63. */}}
 {{- define "respkv.name" -}}
-{{- $name := ternary .Release.Name (printf "%s-respkv" .Release.Name) (contains "respkv" .Release.Name) -}}
-{{- if gt (len $name) 52 }}{{ fail "the release name is too long: use at most 45 characters" }}{{ end -}}
+{{- $alias := include "respkv.alias" . -}}
+{{- $name := ternary (include "respkv.nameWithoutAlias" .) (printf "%s-%s" .Release.Name $alias) (eq $alias "respkv") -}}
+{{- if gt (len $name) 52 }}{{ fail (printf "the release name is too long: use at most %d characters" (sub 51 (len $alias))) }}{{ end -}}
 {{- $name -}}
 {{- end }}
 
@@ -25,14 +35,20 @@ app.kubernetes.io/name: respkv
 app.kubernetes.io/instance: {{ .Release.Name | toJson }}
 {{- end }}
 
+{{/* Keeps the selectors of aliases apart. It is empty without one, as selectors are immutable. */}}
+{{- define "respkv.componentSuffix" -}}
+{{- $alias := include "respkv.alias" . -}}
+{{- if ne $alias "respkv" }}-{{ $alias }}{{ end -}}
+{{- end }}
+
 {{- define "respkv.nodeLabels" -}}
 {{ include "respkv.labels" . }}
-app.kubernetes.io/component: node
+app.kubernetes.io/component: node{{ include "respkv.componentSuffix" . }}
 {{- end }}
 
 {{- define "respkv.backupLabels" -}}
 {{ include "respkv.labels" . }}
-app.kubernetes.io/component: backup
+app.kubernetes.io/component: backup{{ include "respkv.componentSuffix" . }}
 {{- end }}
 
 {{/* One argument of a container. Kubernetes would expand $(NAME) in it, and reads $$ as $. */}}
@@ -54,9 +70,15 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 999
-  runAsGroup: 999
-  fsGroup: 999
+  {{- $id := .Values.userId | default "auto" }}
+  {{- if eq (toString $id) "auto" }}
+  {{- $id = ternary "none" 999 (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+  {{- end }}
+  {{- if ne (toString $id) "none" }}
+  runAsUser: {{ int $id }}
+  runAsGroup: {{ int $id }}
+  fsGroup: {{ int $id }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}

@@ -13,6 +13,9 @@ spec:
   podMetricsEndpoints:
     - port: http
       path: /metrics
+      # Keeps the alerts of two deployments in one namespace apart.
+      relabelings:
+        - {action: replace, targetLabel: deployment, replacement: {{ toJson $name }}}
       authorization:
         credentials: {name: {{ include "respkv.secret" . | toJson }}, key: password}
       {{- with .Values.tls.existingSecret }}
