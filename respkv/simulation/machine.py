@@ -418,7 +418,7 @@ class Machine(Host):
 
             manager.ended(True, recorded)
         except (OSError, LogDamaged) as error:
-            if isinstance(error, LogDamaged) and manager.needs(job):
+            if isinstance(error, (LogDamaged, FileNotFoundError)) and manager.needs(job):
                 raise
             self.world.count("snapshots failed")
             manager.ended(False, lambda: self._build_next(jobs[1:], child))

@@ -515,6 +515,32 @@ async def test_forgotten_peer_is_refused(cluster: Cluster) -> None:
     assert b.network.counters.messages_dropped == 1
 
 
+async def test_a_peer_removed_during_its_handshake_is_not_introduced(cluster: Cluster) -> None:
+    node = await knows_node_1(cluster)
+    introduced: list[str] = []
+    node.network.on_introduction = lambda node_id, *_: introduced.append(node_id)
+    async with connected(node.port) as raw:
+        dialer = Dialer(Identity("node-1", "cluster", SECRET), "node-2", bytes(NONCE_BYTES))
+        raw.send(HELLO, dialer.hello())
+        challenge = await raw.body(CHALLENGE)
+        node.network.replaced = {"node-1"}
+        raw.send(PROOF, dialer.proof(challenge))
+        await raw.body(REFUSAL)
+    assert not introduced
+
+
+async def test_the_last_frames_of_a_removed_peer_are_dropped(cluster: Cluster) -> None:
+    node = await knows_node_1(cluster)
+    announcements: list[bytes] = []
+    node.network.on_announcement = announcements.append
+    async with authenticated(node) as raw:
+        node.network.replaced = {"node-1"}
+        raw.send(protocol.ANNOUNCEMENT, b"{}")
+        raw.writer.write_eof()
+        assert await raw.frame() is None
+    assert not announcements
+
+
 async def test_after_close_nothing_is_reported(cluster: Cluster) -> None:
     a, b = await cluster.pair()
     a.send(heartbeat(2, 1))

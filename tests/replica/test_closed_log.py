@@ -10,9 +10,12 @@ from respkv.entry import VOID, Entry
 from respkv.log.damage import LogDamaged
 from respkv.log.files import join
 from respkv.log.wal import Wal
+from respkv.replica.snapshots.builder import SnapshotBuilder
 from respkv.replica.snapshots.closed_log import ClosedLog
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.test_wal import DIRECTORY, entry, open_wal
+from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
 
 
 def scanned(disk: FaultyDisk, names: list[str], partitions: list[int]) -> ClosedLog:
@@ -136,3 +139,27 @@ def test_a_batch_that_a_failed_sync_left_in_the_page_cache_is_ignored() -> None:
         wal.write()
         assert wal.roll()
         assert read(disk, wal.closed_segments(), 0, 0, 2) == [entry(1), entry(2, 2)]
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+def test_a_snapshot_of_another_partition_recycles_no_segment_during_a_build(succeeds: bool) -> None:
+    disk = FaultyDisk(SeededRng(1))
+    wal = Wal.open(disk, "data", SEGMENT_BYTES)
+    wal.add_entries(1, [entry(1)])
+    wal.write()
+    wal.roll()
+    [oldest] = wal.closed_segments()
+    wal.close()
+    node = OneVoter(disk)
+    node.write(RecordingClient(), b"SET", b"a", b"1")
+    manager = SnapshotManager(node.replica, node.wal, node.log_writer, node, disk, "data")
+    node.wal.roll()
+    job = manager.start(node.wal.closed_segments())
+
+    node.log_writer.add_snapshot(1, 9, 1, node.wal.recycle)  # as when a leader's is installed
+    node.turns()
+    list(SnapshotBuilder(disk, "data", job.segments, [0], 1).build(0, job.index, job.term))
+
+    manager.ended(succeeds, lambda: None)
+    node.turns()
+    assert oldest not in disk.names("data")

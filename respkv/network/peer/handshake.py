@@ -272,11 +272,7 @@ class Acceptor:
             raise ForeignNode(
                 f"the peer expects {_shown(wanted_id)}, but this node is {me.node_id}"
             )
-        try:
-            if dialer_id == me.node_id or not self._is_peer(dialer_id):
-                raise ForeignNode(_shown(dialer_id))
-        except ReplacedNode as removal:
-            self._removal = removal
+        self._check_member(dialer_id)
         self.peer_id = dialer_id
         return b"".join(
             (
@@ -286,6 +282,13 @@ class Acceptor:
                 self._nonce,
             )
         )
+
+    def _check_member(self, node_id: str) -> None:
+        try:
+            if node_id == self._identity.node_id or not self._is_peer(node_id):
+                raise ForeignNode(_shown(node_id))
+        except ReplacedNode as removal:
+            self._removal = removal
 
     def welcome(self, proof: bytes) -> bytes:
         """Verify the dialer's PROOF and return our HMAC.
@@ -302,6 +305,7 @@ class Acceptor:
         ]
         if not (self._peer_nonce and matching):
             raise WrongSecret
+        self._check_member(self.peer_id)  # it may have been removed since its HELLO
         if self._removal is not None:
             self._removal.signature = self._prove(REMOVER, matching[0])
             raise self._removal

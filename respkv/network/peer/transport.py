@@ -82,6 +82,8 @@ class AcceptedProtocol(PeerProtocol):
             self._network.authenticated(self, self._acceptor.peer_id)
 
     def _handle_messages(self, kind: int, flags: int, body: bytes) -> None:
+        if self.peer_id in self._network.replaced:
+            return  # `forget_peer` closes the connection some turns later
         if kind == ANNOUNCEMENT:
             self._network.on_announcement(body)
             return

@@ -172,6 +172,8 @@ class SnapshotManager:
             replica.applied_term if index == replica.applied_index else replica.raft.term_at(index)
         )
         self.job = SnapshotJob(replica.partition, index, term, segments)
+        if segments:
+            self._wal.hold_segments(self.partition)
         return self.job
 
     def data_bytes(self) -> int:
@@ -224,6 +226,7 @@ class SnapshotManager:
     def ended(self, ok: bool, then: Callable[[], None]) -> None:
         """Finish the current job; on success, record it in the WAL before calling `then`."""
         job, self.job = self.job, None
+        self._wal.release_segments(self.partition)
         if self._replica.wants_pause and not self._is_closed:
             live.resume(self._replica, self._log_writer)
         if self._is_closed:
