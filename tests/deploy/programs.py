@@ -11,10 +11,9 @@ CONDA_PACKAGES = {  # by program: the package and its version
     "helm": ("kubernetes-helm", "4.2.0"),
     "kubectl": ("kubernetes-client", "1.34.3"),
     "kube-apiserver": ("kubernetes-server", "1.34.3"),
-    "promtool": ("prometheus", "2.34.0"),
     "docker-compose": ("docker-compose", "5.5.1"),
 }
-DEBIAN_PROGRAMS = ("haproxy", "etcd")
+DEBIAN_PROGRAMS = ("haproxy", "etcd", "promtool")
 
 
 def find_program(name: str) -> Path | None:

@@ -33,7 +33,9 @@ def render() -> Render:
     if helm is None:
         pytest.skip("helm is missing: install micromamba, or put helm on the PATH")
 
-    def render(release: str = "respkv", *flags: str, chart: Path = DEPLOY / "helm", **values: Any) -> dict[str, Any]:
+    def render(
+        release: str = "respkv", *flags: str, chart: Path = DEPLOY / "helm", **values: Any
+    ) -> dict[str, Any]:
         command = [helm, "template", release, chart, "--namespace=shop", "--values=-", *flags]
         given = json.dumps({"image": "respkv:test", **values})
         done = subprocess.run(command, input=given, capture_output=True, text=True)
@@ -70,8 +72,10 @@ def test_the_example_of_the_manual_has_all_objects(render: Render) -> None:
     assert sorted(objects) == [
         "Deployment/respkv-backup", "PodDisruptionBudget/respkv", "PodMonitor/respkv",
         "Secret/respkv", "Service/respkv", "Service/respkv-nodes", "StatefulSet/respkv",
-        "ValidatingAdmissionPolicy/respkv.shop.respkv",
-        "ValidatingAdmissionPolicyBinding/respkv.shop.respkv",
+        "ValidatingAdmissionPolicy/respkv.shop.poddisruptionbudget",
+        "ValidatingAdmissionPolicy/respkv.shop.statefulset",
+        "ValidatingAdmissionPolicyBinding/respkv.shop.poddisruptionbudget",
+        "ValidatingAdmissionPolicyBinding/respkv.shop.statefulset",
     ]  # fmt: skip
     selector = objects["Service/respkv"]["spec"]["selector"]
     assert objects["StatefulSet/respkv"]["spec"]["template"]["metadata"]["labels"] == selector
@@ -150,7 +154,9 @@ def test_unusable_values_are_refused(render: Render, values: dict[str, Any], rea
         render(**values)
 
 
-def test_aliases_in_a_parent_chart_share_no_object_and_no_pod(render: Render, tmp_path: Path) -> None:
+def test_aliases_in_a_parent_chart_share_no_object_and_no_pod(
+    render: Render, tmp_path: Path
+) -> None:
     shutil.copytree(DEPLOY / "helm", tmp_path / "charts/respkv")
     aliases = ["respkv", "cache", "job_Queue", "unused"]
     dependencies = [
@@ -174,9 +180,16 @@ def test_aliases_in_a_parent_chart_share_no_object_and_no_pod(render: Render, tm
 
 @pytest.mark.parametrize(
     ("api", "user", "expected"),
-    [("v1", "auto", 999), ("security.openshift.io/v1", "auto", None), ("v1", "none", None), ("v1", 1000680000, 1000680000)],
+    [
+        ("v1", "auto", 999),
+        ("security.openshift.io/v1", "auto", None),
+        ("v1", "none", None),
+        ("v1", 1000680000, 1000680000),
+    ],
 )
-def test_the_platform_can_assign_the_user(render: Render, api: str, user: str | int, expected: int | None) -> None:
+def test_the_platform_can_assign_the_user(
+    render: Render, api: str, user: str | int, expected: int | None
+) -> None:
     objects = render("respkv", f"--api-versions={api}", userId=user, backup={"url": "s3://b/p"})
     for name in ("StatefulSet/respkv", "Deployment/respkv-backup"):
         context = objects[name]["spec"]["template"]["spec"]["securityContext"]

@@ -42,7 +42,7 @@ def series(name: str, node: str, **labels: str) -> str:
 def assert_results(directory: Path, inputs: dict[str, str], expected: dict[str, int]) -> None:
     promtool = find_program("promtool")
     if promtool is None:
-        pytest.skip("promtool is missing: install micromamba, or put promtool on the PATH")
+        pytest.skip("promtool is missing: put it on the PATH")
     test = {
         "interval": "1m",
         "input_series": [{"series": name, "values": f"{each}x65"} for name, each in inputs.items()],

@@ -37,7 +37,12 @@ class Pods:
     def report(self, number: int, is_ready: bool) -> None:
         self._plane.api.patch(
             f"{PODS}/respkv-{number}/status",
-            json={"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": str(is_ready)}]}},
+            json={
+                "status": {
+                    "phase": "Running",
+                    "conditions": [{"type": "Ready", "status": str(is_ready)}],
+                }
+            },
             headers={"Content-Type": "application/merge-patch+json"},
         )
 
@@ -103,3 +108,11 @@ def run(directory: Path) -> None:
     shell("kubectl scale statefulset/respkv --replicas=0")
     wait_until(lambda: not pods.uids())
     shell("helm uninstall respkv")
+    assert "respkv" in shell("kubectl get validatingadmissionpolicybindings")
+    shell("helm install respkv docs/deploy/helm --set image=r:1,minReadySeconds=0")
+    pods.finish_update()
+    wait_until(lambda: not pods.is_protected(2))
+    shell("""kubectl patch pod respkv-0 -p '{"metadata": {"finalizers": ["test/stopping"]}}'""")
+    shell("kubectl delete pod respkv-0 --wait=false")
+    wait_until(lambda: pods.is_protected(2))
+    print("a pod that is still stopping, after a reinstallation: ok", flush=True)
