@@ -12,6 +12,8 @@ Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
 
 SECTIONS: Final = ("persistence", "respkv", "partitions")  # the INFO sections read here
 
+AT_MAXCLIENTS: Final = "ERR max number of clients reached"
+
 _NOT_READY: Final = {
     "loading": "the node is still loading its data",
     "replaying": "the node is still loading its data",

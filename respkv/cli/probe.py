@@ -3,7 +3,7 @@
 import sys
 import time
 
-from respkv.admin.health import Fields, alarms_of, not_ready_reason
+from respkv.admin.health import AT_MAXCLIENTS, Fields, alarms_of, not_ready_reason
 from respkv.cli.connection_options import (
     TLS_FILES,
     defaults,
@@ -11,6 +11,7 @@ from respkv.cli.connection_options import (
     tls_context,
     with_next_step,
 )
+from respkv.cli.container_address import recorded_options
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
@@ -37,6 +38,9 @@ class _Options:
         self.timeout = 30.0
         self.check = ""  # for healthcheck: --live or --ready
         vars(self).update(defaults())
+        given = {argument.partition("=")[0] for argument in arguments}
+        if given.isdisjoint(("--host", "--port", "--tls")):
+            vars(self).update(recorded_options())
         with_value = ("--host", "--port", "--user", "--password", "--timeout", *TLS_FILES)
         flags = ("--tls", "--live", "--ready") if command == "healthcheck" else ("--tls",)
         remaining = iter(arguments)
@@ -119,18 +123,39 @@ def _ready(options: _Options) -> tuple[bool, str]:
     return not reason, reason or "ready"
 
 
+def _health_without_login(options: _Options) -> tuple[bool, str] | None:
+    """Check a server that would not answer AUTH and PING now; return None for any other."""
+    timeout = min(2.0, options.timeout)
+    try:
+        with RespClient(options.host, options.port, "", timeout, options.context) as client:
+            fields = parse_info(client.call_text("RESPKV.PROBE"))
+    except Unreachable as error:
+        return False, str(error)
+    except Refused:  # by a release before 0.3.0, or for a reason that PING will show
+        return None
+    if fields.get("paused") != "1":
+        return None
+    if reason := not_ready_reason(fields):
+        return options.check != "--ready", f"alive, but not serving: {reason}"
+    return True, "alive, but CLIENT PAUSE holds all commands"
+
+
 def _health(options: _Options) -> tuple[bool, str]:
     """Run the check of `healthcheck`.
 
     Deployments use the plain `healthcheck` as their liveness probe, so it must not fail for a
     condition that a restart cannot fix, such as a lost quorum or a full disk.
     """
+    if verdict := _health_without_login(options):
+        return verdict
     is_loaded, reply = _ping(options)
+    fields, refusal = _info(options) if is_loaded or reply.startswith("LOADING ") else ({}, reply)
+    if refusal == AT_MAXCLIENTS and not reply.startswith("LOADING "):
+        return True, "alive, but refusing new connections; raise maxclients, or close some clients"
     if reply.startswith("NOAUTH ") and options.check != "--ready":
         return True, f"alive, but its state is unknown because it requires a password: {reply}"
     if not (is_loaded or reply.startswith("LOADING ")):
         return False, reply
-    fields, refusal = _info(options)
     if options.check == "--ready":
         passes = is_loaded and bool(fields) and not not_ready_reason(fields)
     else:

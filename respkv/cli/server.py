@@ -11,6 +11,7 @@ from functools import partial
 
 from respkv.acl.user import DEFAULT, user_of
 from respkv.cli.command_line import read_command_line
+from respkv.cli.container_address import record_address
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.processes.directories import directory_of, refuse_process_directories
 from respkv.cli.processes.node_options import check_processes
@@ -107,6 +108,8 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -
             "no password is set: anyone who can reach this port can read and modify all data; set "
             "requirepass, or allow only local clients (docker run -p 127.0.0.1:6379:6379)"
         )
+    if serve is serve_node:  # not an embedded node
+        record_address(config)
     if config["processes"]:
         return _exit_status(partial(_supervise, config))
     return _run_node(config, serve)

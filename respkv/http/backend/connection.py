@@ -187,7 +187,9 @@ class Pool:
 
     async def _log_in(self, connection: Connection) -> None:
         login = self.login
-        auth = () if login is None or login == ANONYMOUS else ("AUTH", *login)
+        if login is None:  # for probes, which must not wait behind a paused HELLO
+            return
+        auth = () if login == ANONYMOUS else ("AUTH", *login)
         try:  # HELLO needs no permission, unlike CLIENT SETNAME
             reply = await connection.call("HELLO", 2, *auth, "SETNAME", HTTP_CLIENT_NAME)
         except OutcomeUnknown as error:
@@ -195,8 +197,7 @@ class Pool:
         if isinstance(reply, ResponseError):
             if not str(reply).startswith(("WRONGPASS", "NOAUTH")):
                 raise ConnectionError(str(reply))
-            if login is not None:
-                raise Unauthorized()
+            raise Unauthorized()
 
     async def exchange(
         self, address: Address, commands: Sequence[Sequence[Word]], is_atomic: bool = False

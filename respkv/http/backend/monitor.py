@@ -7,13 +7,27 @@ from typing import Any, Final
 
 from redis.exceptions import ResponseError
 
+from respkv.admin.health import AT_MAXCLIENTS
 from respkv.cluster.info_parser import parse_info
-from respkv.http.backend.connection import DEFAULT_USER, Address, Login, Pool, Word
+from respkv.http.backend.connection import (
+    DEFAULT_USER,
+    REPLY_TIMEOUT_SECONDS,
+    Address,
+    Login,
+    OutcomeUnknown,
+    Pool,
+    Word,
+)
 from respkv.http.credentials import Credentials
 from respkv.http.problems import Unauthorized, is_denial
 
+LOGIN_SECONDS: Final = 0.3  # half the time that a load balancer gives a readiness check
 BORROWED_MAX: Final = 8
 DENIED_SECONDS: Final = 10.0  # for which a denied command is not tried again with the same login
+
+
+class AtMaxclients(ConnectionError):
+    """The node runs, but refuses further connections."""
 
 
 class Monitor:
@@ -31,8 +45,10 @@ class Monitor:
         self.tls = tls  # None: plain TCP
         self.reachable: list[Address] = []  # the members that answered the collector's last poll
         self.has_used_other_user = False  # so it may know more than `default` may see
+        self._was_rejected = False
         self._credentials = credentials
         self._without_login = Pool(None, tls)
+        self._probing = asyncio.Lock()  # one connection suffices, and maxclients may allow no other
         self._own = Pool(None, tls)
         self._borrowed: list[Pool] = []  # newest first
         self._denied: dict[tuple[Pool, Address, Word], tuple[float, str]] = {}  # until, and why
@@ -84,23 +100,33 @@ class Monitor:
         """Return the own node's readiness and mode as fields of INFO; raises as `ask` does."""
         address = (self.host, self.port)
         try:
-            reply = await self._without_login.call(address, "RESPKV.PROBE")
-        except ResponseError:  # a release before 0.3.0
-            reply = await self.ask(address, "INFO", "all")
+            async with asyncio.timeout(REPLY_TIMEOUT_SECONDS), self._probing:
+                try:
+                    reply = await self._without_login.call(address, "RESPKV.PROBE")
+                except OutcomeUnknown:  # the node had just closed the pooled connection
+                    reply = await self._without_login.call(address, "RESPKV.PROBE")
+        except ResponseError as error:
+            if str(error) == AT_MAXCLIENTS:
+                raise AtMaxclients(AT_MAXCLIENTS) from None
+            reply = await self.ask(address, "INFO", "all")  # a release before 0.3.0
         return parse_info(reply.decode(errors="replace"))
 
     async def has_wrong_password(self) -> bool:
         """Return whether the process was given a password that its node rejects.
 
-        Raises:
-            OSError: the node is unreachable.
+        A pause or a connection limit can hold up the login. The previous answer then stands.
         """
+        if not self._credentials.login:
+            return False
         try:
-            if self._credentials.login:
+            async with asyncio.timeout(LOGIN_SECONDS):
                 await self._own_pool().exchange((self.host, self.port), [])
+            self._was_rejected = False
         except Unauthorized:
-            return True
-        return False
+            self._was_rejected = True
+        except OSError:
+            pass
+        return self._was_rejected
 
     def close(self) -> None:
         """Close the process's own connections."""

@@ -9,7 +9,7 @@ from redis.exceptions import ResponseError
 
 from respkv.admin.health import not_ready_reason
 from respkv.cluster.info_parser import parse_info
-from respkv.http.backend.monitor import Monitor
+from respkv.http.backend.monitor import AtMaxclients, Monitor
 from respkv.http.problems import Problem
 from respkv.http.routes.common import problems
 
@@ -36,6 +36,8 @@ async def ready(request: Request) -> dict[str, str]:
             reason = await _why_not_ready(request.app.state.monitor)
     except ResponseError as error:
         reason = str(error)
+    except AtMaxclients:  # it serves its clients, which would overload the other nodes
+        reason = ""
     except OSError:
         reason = "The node is unreachable"
     if reason:
@@ -49,10 +51,14 @@ async def _why_not_ready(monitor: Monitor) -> str:
         return parse_info(reply.decode(errors="replace"))
 
     fields = await monitor.probe()
+    is_paused = fields.get("paused") == "1"  # then no other command is answered
     if reason := not_ready_reason(fields):
-        with contextlib.suppress(ResponseError):  # the details need a login
-            reason = not_ready_reason(await fields_of("INFO", "respkv")) or reason
+        with contextlib.suppress(ResponseError, OSError):  # the details need a login
+            if not is_paused:
+                reason = not_ready_reason(await fields_of("INFO", "respkv")) or reason
         return f"The node is not ready: {reason}"
+    if is_paused:
+        return ""
     if fields.get("default_user_enabled") == "1" and await monitor.has_wrong_password():
         return "The node rejected the password that `respkv http` uses"
     is_old_member = "not_ready" not in fields and int(fields.get("nodes", 1)) > 1  # release 0.2.0

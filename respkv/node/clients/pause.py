@@ -50,6 +50,8 @@ class Pause:
         """Hold the client if the pause applies to its command, and return whether it does."""
         if not self.active or not (self._all or writes):
             return False
+        if command.name == b"RESPKV.PROBE":  # a paused node must not look dead
+            return False
         client.last_command = command.display_name
         self._waiting[client.id] = client
         return True

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT
+from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.view import PORT_MAX, bus_port
 from respkv.commands.table import (
@@ -55,12 +56,18 @@ def answer(session: Connection, argv: Argv) -> Reply:
 @command(name="RESPKV.PROBE", arity=1, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
          group="cluster")  # fmt: skip
 def probe(session: Connection, argv: Argv) -> Reply:
-    """Return, in the format of INFO, what the HTTP process must know even without any login."""
+    """Return, in the format of INFO, what health checks must know without a login or in a pause.
+
+    It also names the connection, because a pause would hold the HTTP process's HELLO.
+    """
     node = session.node
+    session.name = session.name or HTTP_CLIENT_NAME.encode()
+    _, holds_all = node.pause.remaining()
     default = node.users.find(DEFAULT)
     return (
         f"not_ready:{node.readiness.reason(node.loading)}\r\n"
         f"loading:{node.loading:d}\r\n"
+        f"paused:{holds_all:d}\r\n"
         f"cluster_enabled:{node.in_cluster_mode:d}\r\n"
         f"cluster_partitions:{1 if node.cluster is None else node.cluster.view.partitions}\r\n"
         f"default_user_enabled:{default is not None and default.is_on:d}\r\n"
