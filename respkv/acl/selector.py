@@ -210,7 +210,9 @@ class Selector:
         if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
             if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
                 return None
-            if name.startswith(b"RESPKV.IMPORT") and not (  # it runs any write, on any key
+            if name.startswith(
+                (b"RESPKV.IMPORT", b"RESPKV.RESTORE")
+            ) and not (  # they write any key
                 self.all_keys and self.allows_all_commands()
             ):
                 return Denial(COMMAND, 0, command.display_name.encode())

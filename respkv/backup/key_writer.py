@@ -1,21 +1,23 @@
 """Writes keys with their values and deadlines, so that no client sees a key half written."""
 
+from contextlib import suppress
 from enum import Enum
-from itertools import count
+from itertools import chain, count
 from typing import Final
 
 from hiredis import ReplyError
 
+from respkv.backup.fence import Fence
 from respkv.keyspace.rdb.containers import neutral_of, shift_times
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.values import Neutral, payload_of
 from respkv.keyspace.types.values import Container, Value
-from respkv.remote.client import Refused, pack_command
+from respkv.remote.client import Refused, Unreachable, pack_command
 from respkv.remote.large_values import (
     PIECE_BYTES,
-    adding_command,
     building_commands,
     temporary_key,
+    writing_commands,
 )
 from respkv.remote.pipeline import Pipeline
 from respkv.remote.router import Router
@@ -34,9 +36,11 @@ class Existing(Enum):
 
 
 class KeyWriter:
-    """Writes keys through a pipeline. All methods raise like `Router.retrying`."""
+    """Writes keys through a fence, or else idempotently. All methods raise like `Router.retrying`."""
 
-    def __init__(self, router: Router, existing: Existing) -> None:
+    def __init__(self, router: Router, existing: Existing, fence: Fence | None) -> None:
+        self._fence = fence
+        self._temporary: list[bytes] = []  # the names of the value that is being built
         self._router = router
         self._pipeline = Pipeline(router)
         self._existing = existing
@@ -46,17 +50,29 @@ class KeyWriter:
 
     @property
     def kept(self) -> int:
-        """How many keys were not written because the target has them."""
+        """Without a fence: how many keys the target had. A repeated batch counts its own keys."""
         return self._pipeline.declined + self._large_kept
 
     def select(self, db: int) -> None:
         """Write the following keys to this database."""
         self.flush()
-        self._router.select(db)
+        if self._fence is None:
+            self._router.select(db)
+        else:
+            self._fence.db = db
 
     def flush(self) -> None:
         """Return once all keys are acknowledged."""
-        self._pipeline.flush()
+        (self._fence or self._pipeline).flush()
+
+    def abort(self) -> None:
+        """Delete a half-built value, if the target responds at once."""
+        router, names = self._router, self._temporary
+        router.close()  # replies may be outstanding
+        if names:
+            command = self._fence.aborting_command(names[0]) if self._fence else (b"DEL", *names)
+            with suppress(Refused, Unreachable):
+                router.call_once(router.address_of(names[0]), *command)
 
     def put(self, key: bytes, value: Value, deadline_ms: int, shift_ms: int) -> None:
         """Write a key. Its deadline is Unix time, or 0. `shift_ms` is added to the value's times."""
@@ -71,39 +87,53 @@ class KeyWriter:
         else:
             expiry = (b"PXAT", deadline_ms) if deadline_ms else ()
             command = (b"SET", key, bytes(value), *expiry, *self._set_options)
-            self._pipeline.add(key, pack_command(command), 1)
+            self._add(key, pack_command(command), 1)
+
+    def _add(self, key: bytes, commands: bytes, count: int) -> None:
+        if self._fence is None:
+            self._pipeline.add(key, commands, count)
+        else:
+            self._fence.add(key, commands)
 
     def _put_container(self, key: bytes, value: Neutral, deadline_ms: int) -> None:
         is_plain = value[0] in _IDEMPOTENT_TYPES and not isinstance(value[1], ExpiringHash)
         if self._existing is Existing.NONE and is_plain:
-            commands = [pack_command(adding_command(key, value))]
-            if deadline_ms:
-                commands.append(pack_command((b"PEXPIREAT", key, deadline_ms)))
-            self._pipeline.add(key, b"".join(commands), len(commands))
+            commands = list(map(pack_command, writing_commands(key, value, deadline_ms, True)))
+            self._add(key, b"".join(commands), len(commands))
         else:
             command = (b"RESTORE", key, deadline_ms, payload_of(value))
-            self._pipeline.add(key, pack_command(command + self._restore_options), 1)
+            self._add(key, pack_command(command + self._restore_options), 1)
 
     def _put_large(self, key: bytes, value: Neutral, deadline_ms: int) -> None:
         """Build the value under a temporary name, and rename it."""
+        rename = b"RENAMENX" if self._existing is Existing.KEEP else b"RENAME"
+        if self._fence is None:
+            self._build_unfenced(key, value, deadline_ms, rename)
+        else:
+            name = temporary_key(key, 0)
+            self._temporary, delete = [name], (b"DEL", name)
+            building = writing_commands(name, value, deadline_ms, False)
+            self._fence.build(name, chain([delete], building, [(rename, name, key), delete]))
+        self._temporary = []
+
+    def _build_unfenced(self, key: bytes, value: Neutral, deadline_ms: int, rename: bytes) -> None:
         self.flush()
         router, attempts = self._router, count()
 
         def attempt() -> bool:
             # Commands of a failed attempt may still arrive, so its key is not used again.
             number, address = next(attempts), router.address_of(key)
-            names = [temporary_key(key, each) for each in range(number + 1)]
+            names = self._temporary = [temporary_key(key, each) for each in range(number + 1)]
             router.call_once(address, b"DEL", *names)
             self._build(names[-1], value)
             if deadline_ms:
                 router.call_once(address, b"PEXPIREAT", names[-1], deadline_ms)
             try:
-                rename = b"RENAMENX" if self._existing is Existing.KEEP else b"RENAME"
                 if router.call_once(address, rename, names[-1], key) != 0:
                     return True
             except Refused as refusal:
                 may_expire = deadline_ms or isinstance(value[1], ExpiringHash)
-                if may_expire and "no such key" in str(refusal):
+                if may_expire and str(refusal) == "ERR no such key":
                     return True
                 raise
             router.call_once(address, b"DEL", names[-1])

@@ -14,6 +14,7 @@ from typing import Any, Final
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
+from respkv.backup.fence import MARKER, Fence
 from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
 from respkv.backup.key_writer import Existing, KeyWriter
@@ -33,10 +34,14 @@ from respkv.remote.capacity import (
     exceeded_maxmemory,
     node_infos,
 )
-from respkv.remote.client import Refused
+from respkv.remote.client import Refused, pack_command
+from respkv.remote.refusals import code_of
 from respkv.remote.router import Router, routing_keys
 
-MARKER: Final = b"respkv:restore:unfinished"
+UNFENCED: Final = (
+    "The target could not protect this run from other restores and imports, or count existing keys "
+    "exactly: that needs respkv 0.4.0 (respkv cluster upgrade), and a user with all permissions."
+)
 UNFINISHED_IMPORT: Final = "At that moment an import was unfinished, so keys may be missing."
 PROGRESS_KEYS: Final = 1_000
 # As the rule `reset`, which would also give each user the flag sanitize-payload
@@ -62,6 +67,7 @@ class Outcome:
     keys: int = 0  # written
     expired: int = 0  # alive at the cut, but not any more
     kept: int = 0  # not written, because the target has them
+    replaced: int | None = 0  # of `keys`, those that the target had; None: unknown
     shift_ms: int = 0
     memory_bytes: int = 0  # an estimate, of all keys at the cut
     libraries: list[str] = field(default_factory=list)
@@ -70,40 +76,67 @@ class Outcome:
     warnings: list[str] = field(default_factory=list)
     is_open: bool = False  # the target needs no password, and its `default` user is not replaced
     has_begun: bool = False  # the target has been changed
+    has_all_keys: bool = False  # only the `default` user may be missing
 
 
-def unfinished_restore(router: Router, request: str) -> int | None:
+def unfinished_restore(router: Router, request: str | None) -> int | None:
     """Return the moment of this request's unfinished restore; None if the target is empty.
+
+    A restore of some keys has no `request`, and needs no empty target.
 
     Raises:
         BackupError: the target has other data.
     """
-    marker = router.call(b"GET", MARKER, key=MARKER)
-    if marker is not None:
-        fields = json.loads(marker)
-        if fields["request"] == request:
-            return int(fields["time_ms"])
+    begun = _read_marker(router)
+    if begun is None:
+        if request is not None and (keys := count_keys(router)):
+            raise _not_empty(keys)
+        return None
+    if begun[0] != request:
         raise BackupError(
-            f"the target holds an unfinished restore of {fields['request']}: run that again, or "
-            "empty the target with FLUSHALL"
+            f"the target holds an unfinished restore of {begun[0]}: run that again, or empty the "
+            f"target with FLUSHALL. To keep its keys as they are, run DEL {MARKER.decode()}"
         )
-    keys = count_keys(router)
-    if keys:
-        raise BackupError(
-            f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
-            "deployment, or bring keys back into this one with --match PATTERN ('*' for all)"
-        )
-    return None
+    return begun[1]
+
+
+def _read_marker(router: Router) -> tuple[str, int] | None:
+    try:
+        fields = json.loads(router.call(b"GET", MARKER, key=MARKER))
+        return fields["request"], int(fields["time_ms"])
+    except (ValueError, TypeError, KeyError):  # absent, or not written by a restore
+        return None
+    except Refused as refusal:
+        if code_of(refusal) not in ("WRONGTYPE", "NOPERM"):
+            raise
+        return None
+
+
+def _not_empty(keys: int) -> BackupError:
+    return BackupError(
+        f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
+        "deployment, or bring keys back into this one with --match PATTERN ('*' for all)"
+    )
 
 
 class Restore:
     """One run. `outcome` is current even if `run` fails."""
 
-    def __init__(self, history: History, cut: Cut, router: Router, options: RestoreOptions) -> None:
+    def __init__(
+        self,
+        history: History,
+        cut: Cut,
+        router: Router,
+        fence: Fence | None,
+        options: RestoreOptions,
+    ) -> None:
         self.outcome = Outcome()
         self._history = history
         self._cut = cut
         self._router = router
+        self._fence = fence
+        self._marker = ""  # empty unless the restore is full
+        self._needs_empty_target = False
         self._options = options
         self._now_ms = 0  # by the target's clock
         self._libraries = Libraries()
@@ -114,48 +147,99 @@ class Restore:
         """Restore. `request` identifies the command; `is_repeat`: its marker is in the target.
 
         Raises:
-            BackupError, Refused: the restore failed.
+            ToolError, Refused: the restore failed.
         """
         options, router, outcome = self._options, self._router, self.outcome
         is_full = options.matches is None
         existing = Existing.KEEP if options.keeps_existing else Existing.REPLACE
-        writer = KeyWriter(router, Existing.NONE if is_full and not is_repeat else existing)
+        self._needs_empty_target = is_full and not is_repeat
+        writer = KeyWriter(
+            router, Existing.NONE if self._needs_empty_target else existing, self._fence
+        )
+        if is_full:
+            self._marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
+        if self._fence is None:
+            outcome.warnings.append(UNFENCED)
         seconds, microseconds = map(int, router.call(b"TIME"))
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
             outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
-        evictions = EvictionWatch(lambda: node_infos(router)) if is_full else None
-        with progress_bar("restoring", None, " keys") as bar:
-            for position in range(len(self._history.partitions)):
-                self._restore_partition(position, writer, request, bar)
-                gc.collect()  # only one partition is in memory at a time
-        outcome.kept = writer.kept
-        outcome.keys -= writer.kept
-        if evictions is not None:
-            self._finish(request, evictions)
+        evictions = EvictionWatch(lambda: node_infos(router))
+        if not (self._fence or evictions.is_informed()):
+            outcome.warnings.append("INFO is refused, so evictions would go unnoticed.")
+        try:
+            with progress_bar("restoring", None, " keys") as bar:
+                for position in range(len(self._history.partitions)):
+                    self._restore_partition(position, writer, bar)
+                    gc.collect()  # only one partition is in memory at a time
+        except BaseException:
+            writer.abort()
+            raise
+        if not options.is_dry_run:
+            self._count(writer, evictions)
+        if is_full:
+            self._finish()
+        elif self._fence and not options.is_dry_run:
+            self._fence.finish(has_marker=False)
 
-    def _restore_partition(self, position: int, writer: KeyWriter, request: str, bar: Any) -> None:
+    def _count(self, writer: KeyWriter, evictions: EvictionWatch) -> None:
+        """Count the keys that the target had, and fail if it has evicted any."""
+        outcome, has_evicted = self.outcome, evictions.has_evicted()
+        existing, evicted = self._fence.check() if self._fence else (writer.kept, 0)
+        if evicted or has_evicted:
+            if self._marker:
+                self._mark()  # the marker may be among them, and the next run needs it
+            count = f"At least {evicted:,}" if evicted else "Some"
+            raise BackupError(f"{EVICTED}. {count} of the restored or its own keys are gone")
+        if self._options.keeps_existing:
+            outcome.kept = existing
+            outcome.keys -= existing
+        else:
+            outcome.replaced = existing if self._fence else None
+        if existing and self._needs_empty_target:
+            outcome.warnings.append(
+                f"Clients wrote {existing:,} of the keys during the restore; their values were "
+                "replaced by, or merged with, the restored ones."
+            )
+
+    def _restore_partition(self, position: int, writer: KeyWriter, bar: Any) -> None:
         partitions, options = self._history.partitions, self._options
         keyspace = replay(self._history, partitions[position], self._cut)
         databases = self._databases_of(keyspace)
         if not (self.outcome.has_begun or options.is_dry_run):
-            if options.matches is None:
-                self._mark(request)
-            self.outcome.has_begun = True
+            self._begin()
         keys = sum([len(database.keys) for _, database in databases])
         bar.total = (bar.n + keys) * len(partitions) // (position + 1)  # an estimate
         # The log's last offset: if the clock was corrected after the cut, the earlier one is wrong.
         offset_ms = partitions[position].log_range.offset_ms
         for db, database in databases:
             writer.select(db)
-            self._write_database(writer, database, offset_ms, bar.update)
+            self._write_database(
+                writer, database, offset_ms, keyspace.restore.temporary or None, bar.update
+            )
         writer.select(0)
         self._note_state(keyspace)
         self._note_requests(keyspace)
 
-    def _mark(self, request: str) -> None:
-        marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
-        self._router.call(b"SET", MARKER, marker, key=MARKER)
+    def _begin(self) -> None:
+        """Take over the target. Reading the source took time, so check again that it is empty."""
+        if self._fence is not None:
+            others = self._fence.begin(self._marker) - 1
+            if self._needs_empty_target and others > 0:
+                self._fence.finish(has_marker=True)
+                raise _not_empty(others)
+        elif self._marker:
+            if self._needs_empty_target and (others := count_keys(self._router)):
+                raise _not_empty(others)
+            self._mark()
+        self.outcome.has_begun = True
+
+    def _mark(self) -> None:
+        if self._fence is None:
+            self._router.call(b"SET", MARKER, self._marker, key=MARKER)
+        else:
+            self._fence.add(MARKER, pack_command((b"SET", MARKER, self._marker)))
+            self._fence.flush()
 
     def _databases_of(self, keyspace: Keyspace) -> list[tuple[int, Database]]:
         """Return the databases to restore, each with its number in the target.
@@ -196,6 +280,7 @@ class Restore:
         writer: KeyWriter,
         database: Database,
         offset_ms: int,
+        half_built: bytes | None,
         progressed: Callable[[int], object],
     ) -> None:
         outcome, matches = self.outcome, self._options.matches
@@ -212,7 +297,7 @@ class Restore:
                 elif has_only_expired_fields(value, self._now_ms - shift_ms):
                     was_gone = has_only_expired_fields(value, self._cut.time_ms - offset_ms)
                     outcome.expired += not was_gone
-                elif key != MARKER:
+                elif key != MARKER and key != half_built:
                     outcome.keys += 1
                     if not is_dry_run:
                         unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
@@ -245,7 +330,7 @@ class Restore:
             for key in routing_keys(status["partitions"]):
                 self._router.call(b"RESPKV.IMPORT", b"FORGET", key, *chunks, key=key)
 
-    def _finish(self, request: str, evictions: EvictionWatch) -> None:
+    def _finish(self) -> None:
         """Restore functions and users, and remove the marker."""
         router, outcome = self._router, self.outcome
         users = self._new_users() if self._options.restores_users else {}
@@ -258,18 +343,25 @@ class Restore:
                     f"The target's maxmemory of {megabytes(limit)} is too low for this data."
                 )
             return
-        if evictions.has_evicted():
-            self._mark(request)  # the marker may be among them, and the next run needs it
-            raise BackupError(EVICTED)
         self._refuse_repeats()
         for library in self._libraries.by_name.values():
-            router.call(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
+            self._call_if_latest(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
         default_rules = users.pop(DEFAULT, None)
         for name, rules in users.items():
-            router.call(*_set_user(name, rules))
-        router.call(b"DEL", MARKER, key=MARKER)
+            self._call_if_latest(*_set_user(name, rules))
+        if self._fence is None:
+            router.call(b"DEL", MARKER, key=MARKER)
+        else:
+            self._fence.finish(has_marker=True)
+        outcome.has_all_keys = True
         if default_rules is not None:  # last, because it may lock this connection out
             router.call(*_set_user(DEFAULT, default_rules))
+
+    def _call_if_latest(self, *argv: bytes) -> None:
+        """Change what all partitions share, which no batch can do."""
+        if self._fence is not None:
+            self._fence.check()
+        self._router.call(*argv)
 
     def _new_users(self) -> dict[bytes, bytes]:
         """Return the users to create. The target's own are kept, so its logins go on working."""

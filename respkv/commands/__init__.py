@@ -11,6 +11,7 @@ import respkv.commands.generic.imports
 import respkv.commands.generic.keys
 import respkv.commands.generic.objects
 import respkv.commands.generic.once
+import respkv.commands.generic.restores
 import respkv.commands.generic.scan
 import respkv.commands.generic.sort
 import respkv.commands.geo.basic

@@ -49,7 +49,9 @@ def evict(keyspace: Keyspace, argv: Argv) -> int:
     Arguments: the database, then each key with the modification counter that the leader saw.
     """
     keyspace.imports.note_eviction()
-    return evict_keys(keyspace, int(argv[1]), argv[2::2], [int(counter) for counter in argv[3::2]])
+    count = evict_keys(keyspace, int(argv[1]), argv[2::2], [int(counter) for counter in argv[3::2]])
+    keyspace.restore.note_eviction(count)
+    return count
 
 
 @command(name="RESPKV.POPULATE", arity=4, flags=WRITE | INTERNAL, group="internal")

@@ -28,6 +28,7 @@ from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
+from respkv.keyspace.positions.restore import RestoreState
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.types.hash import Hash
@@ -120,6 +121,7 @@ class Keyspace:
         self.users: Users = Users()
         self.settings: Settings = Settings()
         self.imports: Imports = Imports()
+        self.restore: RestoreState = RestoreState()
         self.requests: Requests = Requests()
         self.feed: Feed = Feed()
         self.has_feed: bool = False  # whether it is on
@@ -543,6 +545,7 @@ class Keyspace:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
         database = self.databases[db]
         removed = len(database.keys)
+        self.restore.note_flush()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
             self.imports = Imports()
         if self.changed is not None:

@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.cluster.info_parser import parse_info
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.router import Router
+from respkv.remote.router import Router, routing_keys
 from respkv.remote.slot_map import Address
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
@@ -16,12 +16,22 @@ def count_keys(router: Router) -> int:
 
     def attempt() -> int:
         if router.is_cluster_mode:
-            return sum([router.call_once(address, b"DBSIZE") for address in router.nodes])
+            _confirm_leaders(router)
+            keys: int = sum([router.call_once(address, b"DBSIZE") for address in router.nodes])
+            _confirm_leaders(router)
+            return keys
         router.call_once(router.nodes[0], b"DBSIZE")  # a follower catches up for it, not for INFO
         info = parse_info(router.call_once(router.nodes[0], b"INFO", b"keyspace").decode())
         return sum([int(text.split(",")[0].removeprefix("keys=")) for text in info.values()])
 
     return router.retrying(attempt)
+
+
+def _confirm_leaders(router: Router) -> None:
+    """Read from every partition: DBSIZE counts only those that its node leads at that moment."""
+    info = parse_info(router.call_once(router.nodes[0], b"INFO", b"cluster").decode())
+    for key in routing_keys(int(info.get("cluster_partitions", 1))):
+        router.call_once(router.address_of(key), b"EXISTS", key)
 
 
 def exceeded_maxmemory(router: Router, data_bytes: int) -> int:
@@ -48,6 +58,10 @@ class EvictionWatch:
         self._read_infos = read_infos
         self._counts = {at: int(info.get("evicted_keys", 0)) for at, info in read_infos().items()}
         self._has_evicted = False
+
+    def is_informed(self) -> bool:
+        """Return whether any node has replied."""
+        return bool(self._counts)
 
     def has_evicted(self) -> bool:
         """Return whether a node has evicted keys, or is over its limit and about to."""

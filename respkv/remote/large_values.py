@@ -5,6 +5,7 @@ from functools import cache
 from itertools import count
 from typing import Final
 
+from respkv.keyspace.positions.restore import TEMPORARY_PREFIX
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.streams import NeutralStream
 from respkv.keyspace.rdb.values import Neutral, payload_of
@@ -23,7 +24,7 @@ _ADDS: Final = {"list": b"RPUSH", "set": b"SADD", "hash": b"HSET", "zset": b"ZAD
 
 def temporary_key(key: bytes, attempt: int) -> bytes:
     """Return the name under which a value is built: in its key's slot, and new in each attempt."""
-    return b"respkv:restore:{%d}:%d" % (_tags()[slot_of(key)], attempt)
+    return TEMPORARY_PREFIX + b"%d}:%d" % (_tags()[slot_of(key)], attempt)
 
 
 @cache

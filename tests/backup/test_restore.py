@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from respkv.backup.restore import MARKER
+from respkv.backup.fence import MARKER
 from respkv.backup.times import now_ms
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (

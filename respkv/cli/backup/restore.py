@@ -10,18 +10,27 @@ from dataclasses import asdict
 from typing import Final
 
 from respkv.admin.formatting import megabytes, number_ranges, plural
+from respkv.backup.errors import BackupError, OutOfRange
+from respkv.backup.fence import open_fence
 from respkv.backup.history.cut import Cut, exactness
 from respkv.backup.history.source import History
 from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
 from respkv.backup.times import format_duration, format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.remote.client import Refused
+from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
 
 _INCOMPLETE: Final = (
     "The restore is incomplete, and the target has only some of the keys: run the same command "
     "again."
 )
+_NO_DEFAULT_USER: Final = (
+    "All keys are restored, but the user 'default' may not be: check it with ACL GETUSER default, "
+    "and set it with ACL SETUSER."
+)
+_START_OVER: Final = "empty the target with FLUSHALL, and run this command again"
 
 
 def restore(arguments: list[str]) -> int:
@@ -59,28 +68,62 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(options: argparse.Namespace) -> int:
+    try:
+        return _restore(options)
+    except Refused as refusal:
+        if code_of(refusal) != "FENCED":
+            raise
+        raise BackupError(
+            f"{str(refusal).removeprefix('FENCED ').rstrip('.')}. This run has not restored all its "
+            "keys: if you still need them, run it again once nothing else changes the target"
+        ) from None
+
+
+def _resumed_moment(
+    options: argparse.Namespace, begun_ms: int, resources: ExitStack
+) -> tuple[History, Cut]:
+    """Read the moment of an unfinished restore. Another would leave keys that it has deleted."""
+    unfinished = f"the target holds an unfinished restore of the state at {format_time(begun_ms)}"
+    try:
+        history, cut = read_moment(options, begun_ms, resources)
+    except OutOfRange:
+        raise BackupError(f"{unfinished}, which the source no longer has: {_START_OVER}") from None
+    except BackupError as error:
+        error.add_note(f"Also, {unfinished}: before you restore another, empty it with FLUSHALL.")
+        raise
+    if (options.every_write or options.from_dir) and cut.time_ms != begun_ms:
+        raise BackupError(f"{unfinished}, and the source has changed since: {_START_OVER}")
+    return history, cut
+
+
+def _restore(options: argparse.Namespace) -> int:
     request = _request(options)
     with ExitStack() as resources:
         time_ms = options.at[1] if options.at else None
         if options.at:
             print(options.at[2], file=sys.stderr if options.json else sys.stdout, flush=True)
         router = resources.enter_context(closing(Router(options.target, options.timeout)))
-        begun_ms = None if options.match else unfinished_restore(router, request)
-        history, cut = read_moment(options, time_ms if begun_ms is None else begun_ms, resources)
+        fence = open_fence(router)
+        begun_ms = unfinished_restore(router, None if options.match else request)
+        if begun_ms is None:
+            history, cut = read_moment(options, time_ms, resources)
+        else:
+            history, cut = _resumed_moment(options, begun_ms, resources)
         plan = _plan(history, cut, is_repeat=begun_ms is not None)
         print("\n".join(plan), file=sys.stderr if options.json else sys.stdout, flush=True)
         settings = RestoreOptions(
             options.match, options.keep_existing, options.db, options.shift_deadlines,
             not options.no_users, options.dry_run,
         )  # fmt: skip
-        run = Restore(history, cut, router, settings)
+        run = Restore(history, cut, router, fence, settings)
         try:
             run.run(request, is_repeat=begun_ms is not None)
         except BaseException as error:
             if run.outcome.has_begun:
-                error.add_note(_INCOMPLETE)
+                note = _NO_DEFAULT_USER if run.outcome.has_all_keys else _INCOMPLETE
+                error.add_note(note)
                 if isinstance(error, KeyboardInterrupt):
-                    print(f"respkv restore: interrupted. {_INCOMPLETE}", file=sys.stderr)
+                    print(f"respkv restore: interrupted. {note}", file=sys.stderr)
             raise
     if history.has_password and run.outcome.is_open and options.match is None:
         run.outcome.warnings.append(
@@ -94,7 +137,7 @@ def _run(options: argparse.Namespace) -> int:
         "warnings": history.warnings + run.outcome.warnings,
         "dry_run": options.dry_run,
     }
-    del result["has_begun"], result["is_open"]
+    del result["has_begun"], result["has_all_keys"], result["is_open"]
     common.show(options, result, _summary(run.outcome, options))
     return 0
 
@@ -143,11 +186,15 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
             lines.append(f"The data takes about {megabytes(outcome.memory_bytes)} of memory.")
         elif not options.keep_existing:
             lines.append("Existing keys of the same names would be replaced; see --keep-existing.")
+        else:
+            lines.append("That number includes the keys that the target has, and would keep.")
     if not (outcome.keys or outcome.kept or outcome.expired):
         lines.append(
             "No key existed at that moment, or none was selected. respkv backup log shows when "
             "keys were written and deleted."
         )
+    if outcome.replaced:
+        lines.append(f"Replaced the target's value of {plural(outcome.replaced, 'key')}.")
     if outcome.kept:
         lines.append(f"Kept the target's value for {plural(outcome.kept, 'key')}.")
     if outcome.kept_users:

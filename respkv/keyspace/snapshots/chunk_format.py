@@ -9,6 +9,7 @@ A chunk is one kind byte and a body, little endian throughout:
     offset     O  Unix time minus log time, i64; omitted when it is 0
     blocked    W  see `blocked.py`; omitted when no call is blocked
     imports    I  see `positions/imports.py`; omitted if nothing was imported since the last flush
+    restore    B  see `positions/restore.py`; omitted if nothing was ever restored
     requests   R  see `positions/requests.py`; omitted if RESPKV.ONCE was never used
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed

@@ -49,6 +49,8 @@ def _first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
         yield keyspace.blocked.dump()
     if keyspace.imports.is_used():
         yield keyspace.imports.dump()
+    if keyspace.restore.run:
+        yield keyspace.restore.dump()
     yield from keyspace.requests.dump()
     if keyspace.feed.name:
         yield from chunk_format.in_parts(keyspace.feed.dump(), chunk_format.PART_BYTES)
@@ -82,6 +84,8 @@ def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
                 keyspace.blocked.load(joined)
             elif joined[:1] == b"I":
                 keyspace.imports.load(joined)
+            elif joined[:1] == b"B":
+                keyspace.restore.load(joined)
             elif joined[:1] == b"R":
                 keyspace.requests.load(joined)
             elif joined[:1] == b"E":

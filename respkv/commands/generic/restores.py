@@ -1,0 +1,198 @@
+"""RESPKV.RESTORE: fences the runs of `respkv restore`; see `respkv/backup/DESIGN.md`.
+
+The first argument of each subcommand is a key of the partition. Every subcommand may be repeated.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.table import (
+    ADMIN,
+    DENYOOM,
+    FREES,
+    INTERNAL,
+    NO_MULTI,
+    NOSCRIPT,
+    READONLY,
+    WRITE,
+    Argv,
+    HandlerT,
+    command,
+    container,
+    resolve,
+)
+from respkv.errors import (
+    BadSyntax,
+    BusyKey,
+    CommandError,
+    InvalidDatabase,
+    NoSuchKey,
+    ReservedForFeed,
+    quoted,
+)
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.restore import FINISHED, TEMPORARY_PREFIX, RestoreState
+from respkv.wire.reply import OK, Reply
+from respkv.wire.request import RequestParser
+
+RESTORE_SEMANTICS: Final = 6
+_FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
+_SUPERSEDED: Final = b"FENCED another respkv restore has taken over the target"
+_IMPORTING: Final = (
+    b"FENCED the target holds an unfinished import: complete it, or end it with respkv import "
+    b"--abort"
+)
+# The commands of a batch, each with the position of the key that it creates, or 0
+_CREATED_AT: Final = {
+    b"SET": 1, b"RESTORE": 1, b"HSET": 1, b"SADD": 1, b"ZADD": 1, b"RPUSH": 1, b"RENAME": 2,
+    b"RENAMENX": 2, b"APPEND": 0, b"HSETEX": 0, b"XADD": 0, b"XSETID": 0, b"PEXPIREAT": 0, b"DEL": 0,
+}  # fmt: skip
+
+container("RESPKV.RESTORE", group="server", flags=_FLAGS)
+
+
+def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
+    return command(
+        name=f"RESPKV.RESTORE|{name}", arity=arity, flags=_FLAGS | flags, group="server",
+        keys=(2, 2, 1), access="not_key", since=RESTORE_SEMANTICS,
+    )  # fmt: skip
+
+
+@_subcommand("VERSION", 3, READONLY)
+def version(keyspace: Keyspace, argv: Argv) -> Reply:
+    """VERSION key: return what BEGIN expects."""
+    _refuse_during_import(keyspace)
+    return keyspace.restore.version()
+
+
+@_subcommand("BEGIN", 6, WRITE | DENYOOM)
+def begin(keyspace: Keyspace, argv: Argv) -> Reply:
+    """BEGIN key run version marker: take over, and store any marker at the key.
+
+    The reply is the number of keys in the partition.
+    """
+    if keyspace.restore.run != argv[3]:
+        _refuse_during_import(keyspace)
+        if keyspace.restore.version() != argv[4]:
+            raise CommandError(_SUPERSEDED)
+        if argv[5]:
+            _run_in(keyspace, 0, [[b"SET", argv[2], argv[5]]])
+        _delete_temporary(keyspace)
+        keyspace.restore = RestoreState(argv[3])
+    return sum([len(database.keys) for database in keyspace.databases])
+
+
+@_subcommand("APPLY", -7, WRITE | DENYOOM)
+def apply(keyspace: Keyspace, argv: Argv) -> Reply:
+    """APPLY key run serial db piece...: run the commands that the joined pieces encode, once.
+
+    A batch that builds a value names its temporary key. A failed command ends the run.
+    """
+    state, key = _open_state(keyspace, argv[3]), argv[2]
+    serial, db = parse_int64(argv[4]), parse_int64(argv[5])
+    if serial <= state.serial:
+        return OK
+    if not 0 <= db < len(keyspace.databases):
+        raise InvalidDatabase
+    if serial != state.serial + 1:
+        raise BadSyntax
+    calls = _parse_batch(b"".join(argv[6:]))
+    if state.evicted and state.temporary == key and not keyspace.contains_in(db, key):
+        raise CommandError(b"OOM a large value was evicted while it was being restored")
+    state.serial = serial
+    try:
+        state.existing += _run_in(keyspace, db, calls)
+    except CommandError as error:
+        state.close(error.text.removeprefix(b"ERR "))
+    if key.startswith(TEMPORARY_PREFIX):
+        state.temporary, state.temporary_db = key if keyspace.contains_in(db, key) else b"", db
+    _open_state(keyspace, argv[3])
+    return OK
+
+
+@_subcommand("CHECK", 4, READONLY)
+def check(keyspace: Keyspace, argv: Argv) -> Reply:
+    """CHECK key run: return the numbers of existing and of evicted keys, if the run is open."""
+    state = _open_state(keyspace, argv[3])
+    return [state.existing, state.evicted]
+
+
+@_subcommand("FINISH", 5, WRITE | FREES)
+def finish(keyspace: Keyspace, argv: Argv) -> Reply:
+    """FINISH key run is-marker: end an open run, and delete the key if `is-marker` is 1."""
+    if keyspace.restore.run != argv[3] or keyspace.restore.outcome != FINISHED:
+        _open_state(keyspace, argv[3]).close(FINISHED)
+        if argv[4] == b"1":
+            _run_in(keyspace, 0, [[b"DEL", argv[2]]])
+    return OK
+
+
+@_subcommand("ABORT", 4, WRITE | FREES)
+def abort(keyspace: Keyspace, argv: Argv) -> Reply:
+    """ABORT key run: end a run in any state, and delete its half-built value."""
+    if keyspace.restore.run == argv[3]:
+        keyspace.restore.close(b"the restore was interrupted")
+        _delete_temporary(keyspace)
+    return OK
+
+
+def _refuse_during_import(keyspace: Keyspace) -> None:
+    if keyspace.imports.positions:
+        raise CommandError(_IMPORTING)
+
+
+def _open_state(keyspace: Keyspace, run: bytes) -> RestoreState:
+    state = keyspace.restore
+    if not run or state.run != run:
+        raise CommandError(_SUPERSEDED)
+    if state.outcome:
+        raise CommandError(b"FENCED " + state.outcome)
+    _refuse_during_import(keyspace)
+    return state
+
+
+def _delete_temporary(keyspace: Keyspace) -> None:
+    state = keyspace.restore
+    if state.temporary and state.temporary_db < len(keyspace.databases):
+        _run_in(keyspace, state.temporary_db, [[b"DEL", state.temporary]])
+    state.temporary = b""
+
+
+def _parse_batch(commands: bytes) -> list[Argv]:
+    parser = RequestParser(len(commands))
+    calls = [argv for run in parser.feed(commands) for argv in run[0]]
+    if parser.error is not None or parser.buffered_bytes:
+        raise BadSyntax
+    if not all([argv[0] in _CREATED_AT for argv in calls]):
+        raise BadSyntax
+    return calls
+
+
+def _run_in(keyspace: Keyspace, db: int, calls: list[Argv]) -> int:
+    """Run commands in a database; return how many of the keys that they create existed."""
+    selected_db, existing = keyspace.db_index, 0
+    keyspace.select(db)
+    try:
+        for argv in calls:
+            existing += _run(keyspace, argv)
+    finally:
+        keyspace.select(selected_db)
+    return existing
+
+
+def _run(keyspace: Keyspace, argv: Argv) -> int:
+    found, at = resolve(argv), _CREATED_AT[argv[0]]
+    key = argv[at or 1]
+    existed = at > 0 and keyspace.contains(key) and not key.startswith(TEMPORARY_PREFIX)
+    try:
+        if keyspace.has_feed and key == keyspace.feed.name:
+            raise ReservedForFeed
+        found.handler(keyspace, argv)
+    except (BusyKey, NoSuchKey):  # the key is kept, or the temporary key has expired
+        pass
+    except CommandError as error:
+        raise CommandError(
+            b"ERR the key '%b' cannot be restored: %b" % (quoted(key[:64]), error.text)
+        ) from None
+    return int(existed)
