@@ -11,10 +11,10 @@ from respkv.cli.connection_options import (
     tls_context,
     with_next_step,
 )
-from respkv.cli.container_address import recorded_options
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
+from respkv.node.host.container_address import recorded_options
 from respkv.remote.client import Refused, RespClient, Unreachable
 
 _USAGE = """\

@@ -11,7 +11,6 @@ from functools import partial
 
 from respkv.acl.user import DEFAULT, user_of
 from respkv.cli.command_line import read_command_line
-from respkv.cli.container_address import record_address
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.processes.directories import directory_of, refuse_process_directories
 from respkv.cli.processes.node_options import check_processes
@@ -26,6 +25,7 @@ from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from respkv.network.listener import check_can_listen
 from respkv.node.acl.files import UsersFile, declared_users
+from respkv.node.host.container_address import record_address
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE

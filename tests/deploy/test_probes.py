@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.cli.container_address import recorded_options
 from respkv.cli.probe import probe
+from respkv.node.host.container_address import recorded_options
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import environment
