@@ -3,28 +3,42 @@
 import gc
 import signal
 import sys
+from importlib import import_module
 
-USAGE = """\
-respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged
-
-Run a server:
+_TITLE = "respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged\n"
+# By heading and name: a command's module and function in this package, and its usage
+_TABLE = {
+    "Run a server": {
+        "server": ("server:server", """
   respkv server [FILE.conf] [--port 6379] [--dir DIR] [--json] [--DIRECTIVE VALUE ...]
   respkv server --cluster-enabled yes --processes N
                                         run N cluster nodes as one service, to use N cores
+"""),
+        "http": ("http:http", """
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]
-
-Probe a server:
+"""),
+    },
+    "Probe a server": {
+        "ping": ("probe:probe", """
   respkv ping                           check that the server has loaded its data and responds
+"""),
+        "wait-ready": ("probe:probe", """
   respkv wait-ready [--timeout S]       wait until the server is ready to serve
+"""),
+        "healthcheck": ("probe:probe", """
   respkv healthcheck [--live | --ready] print the server's state; for container probes
-
-Run a development cluster on this machine:
+"""),
+    },
+    "Run a development cluster on this machine": {
+        "dev-cluster": ("dev_cluster:dev_cluster", """
   respkv dev-cluster [--nodes 3] [--port 6379] [--dir DIR | --ephemeral] [--http-port P] [--tls]
                      [--replicated | --one-server]   replicated mode instead of cluster mode
   respkv dev-cluster status | kill NODE | kill-leader KEY | pause NODE | resume NODE | start NODE
                      | stop [--port P | --dir DIR]
-
-Administer a cluster (all subcommands accept --json):
+"""),
+    },
+    "Administer a cluster (all subcommands accept --json)": {
+        "cluster": ("cluster:cluster", """
   respkv cluster status                 show availability, health and versions
   respkv cluster check                  diagnose problems and suggest remedies
   respkv cluster nodes                  list the nodes
@@ -42,8 +56,10 @@ Administer a cluster (all subcommands accept --json):
   respkv cluster rebalance [--dry-run]  move replicas to their positions on the hash ring
   respkv cluster cancel                 cancel pending replica moves
   respkv cluster upgrade                enable new features once all nodes run this release
-
-Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json):
+"""),
+    },
+    "Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json)": {
+        "backup": ("backup.backup:backup", """
   respkv backup create URL              store the current state
   respkv backup follow URL [--keep DURATION]
                                         keep storing every committed write
@@ -53,60 +69,79 @@ Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json
   respkv backup log URL [--since TIME] [--command NAME] [--match PATTERN]
                                         find writes, and print their IDs
   respkv backup release                 stop keeping the log for an abandoned backup
+"""),
+        "restore": ("backup.restore:restore", """
   respkv restore URL [--at TIME | --before ID] [--match PATTERN] [--dry-run]
                                         write a past state into a running respkv
   respkv restore --from-dir DIR [DIR ...]
                                         the same from stopped nodes, as after a lost quorum
-
-Migrate from and to Redis or Valkey (all accept --json):
+"""),
+    },
+    "Migrate from and to Redis or Valkey (all accept --json)": {
+        "import": ("migration.import_:import_", """
   respkv import FILE.rdb | appendonlydir [--dry-run]
                                         load a server's files into a running respkv
   respkv import redis://HOST:PORT [--scan]
                                         follow a running server or cluster, or copy it once
   respkv import --finish | --abort      cut over, or give up
+"""),
+        "export": ("migration.export:export", """
   respkv export FILE.rdb [--for redis|valkey] [--from-backup URL]
                                         write one moment as a file that they load
   respkv export --follow redis://HOST:PORT
                                         keep a running one up to date from the change feed
+"""),
+        "compare": ("migration.compare:compare", """
   respkv compare URL URL                list the differences between two servers
-
-Record every change in a stream (all accept --json):
+"""),
+    },
+    "Record every change in a stream (all accept --json)": {
+        "feed": ("feed:feed", """
   respkv feed on [--prefix P ...] [--keep N]
                                         turn the change feed on
   respkv feed off | status | tail       discard it; list its streams; print its events
-
-Inspect and repair:
+"""),
+    },
+    "Inspect and repair": {
+        "wal": ("wal:wal", """
   respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
   respkv wal salvage DIR [--accept-loss]
                                         preview or perform a lossy repair of the WAL
+"""),
+        "doctor": ("doctor:doctor", """
   respkv doctor [--dir DIR] [--port P] [--json]
                                         check the disk, limits, clock and port
+"""),
+        "version": ("version:version", """
   respkv version                        print the version
-
+"""),
+    },
+}  # fmt: skip
+_FOOTER = """\
 The probes, respkv cluster, backup, restore, import, export and feed connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.
 """
 
-_PROBES = ("ping", "wait-ready", "healthcheck")
-COMMANDS = (
-    "server",
-    "http",
-    *_PROBES,
-    "dev-cluster",
-    "cluster",
-    "backup",
-    "restore",
-    "import",
-    "export",
-    "compare",
-    "feed",
-    "wal",
-    "doctor",
-    "version",
-    "help",
-)
+_ENTRY_POINTS = {name: row[0] for rows in _TABLE.values() for name, row in rows.items()}
+_ALIASES = {"--version": "version", "-V": "version", "-v": "version", "redis-server": "server"}
+COMMANDS = (*_ENTRY_POINTS, "help")
+
+
+class _Terminated(KeyboardInterrupt):
+    """A signal, whose number is the argument, has ended a command as Ctrl-C does."""
+
+
+def _interrupt_on_termination() -> None:
+    """Let a command clean up after SIGTERM and SIGHUP, unless they are ignored, as under nohup."""
+
+    def interrupt(number: int, frame: object) -> None:
+        raise _Terminated(number)
+
+    for number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGTERM)):
+        if signal.getsignal(number) == signal.SIG_DFL:
+            signal.signal(number, interrupt)
 
 
 def main() -> int:
@@ -117,6 +152,8 @@ def main() -> int:
         finally:
             if sys.stdout is not None:
                 sys.stdout.flush()  # an error during interpreter shutdown could not be caught
+    except _Terminated as terminated:
+        return _die_from_signal(terminated.args[0])
     except KeyboardInterrupt:
         return _die_from_signal(signal.SIGINT)
     except BrokenPipeError:
@@ -132,71 +169,32 @@ def _die_from_signal(number: int) -> int:
 
 def _dispatch(arguments: list[str]) -> int:
     """Run the command that `arguments` names, importing only the modules it needs."""
-    command = arguments[0] if arguments else "--help"
-    if command in ("--version", "-V", "-v", "version"):
-        from respkv.cli.version import print_version
-
-        print_version()
-        return 0
+    command, *rest = arguments or ["help"]
+    command = _ALIASES.get(command, command)
     if command in ("--help", "-h", "help"):
-        sys.stdout.write(USAGE)
+        sys.stdout.write(_usage())
         return 0
     # Redis' container image starts the server with options only.
-    implies_server = command.startswith("-") or command.endswith(".conf")
-    if implies_server or command in ("server", "redis-server"):
+    if command.startswith("-") or command.endswith(".conf"):
+        command, rest = "server", arguments
+    if command not in _ENTRY_POINTS:
+        from respkv.cli.suggestions import unknown_command
+
+        print(f"respkv: {unknown_command(command, COMMANDS, 'respkv')}", file=sys.stderr)
+        return 2
+    if command == "server":
         gc.disable()  # the server schedules its own collections, and loads faster this way
-        from respkv.cli.server import server
+    elif command == "restore":
+        _interrupt_on_termination()
+    module, function = _ENTRY_POINTS[command].split(":")
+    run = getattr(import_module(f"respkv.cli.{module}"), function)
+    status: int = run(command, rest) if module == "probe" else run(rest)
+    return status
 
-        return server(arguments if implies_server else arguments[1:])
-    if command in _PROBES:
-        from respkv.cli.probe import probe
 
-        return probe(command, arguments[1:])
-    if command == "dev-cluster":
-        from respkv.cli.dev_cluster import dev_cluster
-
-        return dev_cluster(arguments[1:])
-    if command == "cluster":
-        from respkv.cli.cluster import cluster
-
-        return cluster(arguments[1:])
-    if command == "backup":
-        from respkv.cli.backup.backup import backup
-
-        return backup(arguments[1:])
-    if command == "restore":
-        from respkv.cli.backup.restore import restore
-
-        return restore(arguments[1:])
-    if command == "import":
-        from respkv.cli.migration.import_ import import_
-
-        return import_(arguments[1:])
-    if command == "export":
-        from respkv.cli.migration.export import export
-
-        return export(arguments[1:])
-    if command == "compare":
-        from respkv.cli.migration.compare import compare
-
-        return compare(arguments[1:])
-    if command == "feed":
-        from respkv.cli.feed import feed
-
-        return feed(arguments[1:])
-    if command == "wal":
-        from respkv.cli.wal import wal
-
-        return wal(arguments[1:])
-    if command == "http":
-        from respkv.cli.http import http
-
-        return http(arguments[1:])
-    if command == "doctor":
-        from respkv.cli.doctor import doctor
-
-        return doctor(arguments[1:])
-    from respkv.cli.suggestions import unknown_command
-
-    print(f"respkv: {unknown_command(command, COMMANDS, 'respkv')}", file=sys.stderr)
-    return 2
+def _usage() -> str:
+    sections = [
+        f"{heading}:\n" + "".join([usage.lstrip("\n") for _, usage in rows.values()])
+        for heading, rows in _TABLE.items()
+    ]
+    return "\n".join([_TITLE, *sections, _FOOTER])

@@ -29,7 +29,7 @@ def count_keys(router: Router) -> int:
 
 def _confirm_leaders(router: Router) -> None:
     """Read from every partition: DBSIZE counts only those that its node leads at that moment."""
-    info = parse_info(router.call_once(router.nodes[0], b"INFO", b"cluster").decode())
+    info = parse_info(router.call_once(router.nodes[0], b"INFO", b"partitions").decode())
     for key in routing_keys(int(info.get("cluster_partitions", 1))):
         router.call_once(router.address_of(key), b"EXISTS", key)
 

@@ -18,7 +18,6 @@ from respkv.cluster.view import first_slot
 from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged, unwrapped
 from respkv.errors import CommandError
 from respkv.http.backend.connection import (
-    Address,
     Login,
     OutcomeUnknown,
     Pool,
@@ -41,6 +40,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.remote.refusals import (
     is_node_state,
 )
+from respkv.remote.slot_map import Address
 
 RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
 PAUSE_SECONDS: Final = 0.05

@@ -15,8 +15,8 @@ from redis.exceptions import ResponseError
 
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.problems import Unauthorized
+from respkv.remote.slot_map import Address
 
-Address = tuple[str, int]
 Word = bytes | str | int
 
 _pack: Final[Any] = hiredis.pack_command  # its type stub allows only one word

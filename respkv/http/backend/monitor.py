@@ -20,6 +20,7 @@ from respkv.http.backend.connection import (
 )
 from respkv.http.credentials import Credentials
 from respkv.http.problems import Unauthorized, is_denial
+from respkv.remote.slot_map import Address
 
 LOGIN_SECONDS: Final = 0.3  # half the time that a load balancer gives a readiness check
 BORROWED_MAX: Final = 8
