@@ -12,7 +12,6 @@ from respkv.cluster.info_parser import parse_info
 from respkv.http.backend.connection import (
     DEFAULT_USER,
     REPLY_TIMEOUT_SECONDS,
-    Address,
     Login,
     OutcomeUnknown,
     Pool,
