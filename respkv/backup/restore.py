@@ -311,7 +311,7 @@ class Restore:
             self.outcome.warnings.append(
                 "At that moment the source itself was being restored, so it lacked keys."
             )
-        if keyspace.imports.positions and UNFINISHED_IMPORT not in self.outcome.warnings:
+        if keyspace.imports.is_open() and UNFINISHED_IMPORT not in self.outcome.warnings:
             self.outcome.warnings.append(UNFINISHED_IMPORT)
         if keyspace.libraries.version > self._libraries.version:
             self._libraries = keyspace.libraries

@@ -22,7 +22,7 @@ def sweep(keyspace: Keyspace, argv: Argv) -> int:
     Logging a DEL for each key would be wrong: the key may hold a newer value when the entry is
     applied.
     """
-    if keyspace.imports.positions:
+    if keyspace.imports.is_open():
         return 0
     for _ in range(int(argv[1])):
         if not keyspace.requests.has_expired(keyspace.now_ms):
@@ -36,7 +36,7 @@ def sweep(keyspace: Keyspace, argv: Argv) -> int:
 def expire(keyspace: Keyspace, argv: Argv) -> str:
     """Look up keys, which removes those that have expired. Arguments: the database, the keys."""
     db = int(argv[1])
-    if db < len(keyspace.databases) and not keyspace.imports.positions:
+    if db < len(keyspace.databases) and not keyspace.imports.is_open():
         for key in argv[2:]:
             keyspace.contains_in(db, key)
     return OK

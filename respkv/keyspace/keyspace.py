@@ -121,6 +121,7 @@ class Keyspace:
         self.users: Users = Users()
         self.settings: Settings = Settings()
         self.imports: Imports = Imports()
+        self.watches_writes: bool = False  # an import reports or refuses those of clients
         self.restore: RestoreState = RestoreState()
         self.requests: Requests = Requests()
         self.feed: Feed = Feed()
@@ -500,7 +501,7 @@ class Keyspace:
     def _emptied(self, key: bytes, hash_: Hash) -> bool:
         """Like `_expired`, for the fields of a hash: return whether all of them have expired."""
         count = hash_.count_expired(max(self.now_ms, 0 if self.applying else self.leader_ms))
-        if not count or (self.applying and self.imports.positions):
+        if not count or (self.applying and self.imports.is_open()):
             return False
         is_empty = count == len(hash_)
         if not self.applying:
@@ -512,7 +513,7 @@ class Keyspace:
         return is_empty
 
     def _note_expired(self, key: bytes) -> None:
-        if len(self.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.positions:
+        if len(self.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.is_open():
             self.seen_expired[self.db_index, key] = None
 
     def _expired(self, key: bytes) -> bool:
@@ -522,7 +523,7 @@ class Keyspace:
             return False
         if deadline_ms < self.now_ms:
             if self.applying:
-                if self.imports.positions:
+                if self.imports.is_open():
                     return False
                 self._release(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
@@ -547,7 +548,7 @@ class Keyspace:
         removed = len(database.keys)
         self.restore.note_flush()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
-            self.imports = Imports()
+            self.imports, self.watches_writes = Imports(), False
         if self.changed is not None:
             self.changed.append(None)
         if removed:
@@ -581,6 +582,8 @@ class Keyspace:
         if self.has_feed:
             self._append_event(first_db, SWAPPED, b"")
             self._append_event(second_db, SWAPPED, b"")
+        if self.watches_writes:
+            self.imports.note_client_write(b"")
         self._count_keys_of(first_db, second_db)
         databases[first_db], databases[second_db] = databases[second_db], databases[first_db]
         if self._blocked_keys:
@@ -737,6 +740,8 @@ class Keyspace:
             self._changed_counter = _crc32(key, self._counter_seed) & COUNTER_MASK
         number = self._changed_counter
         self.counters[number] = self.counters[number] + 1
+        if self.watches_writes and not self.is_feed(key):
+            self.imports.note_client_write(key)
 
     def _count_keys_of(self, *dbs: int) -> None:
         """Bump the counters of all keys of these databases, under each of the database numbers."""

@@ -62,6 +62,7 @@ class Comparison:
     def __init__(self, first: KeyReader, second: KeyReader, skips_unsupported: bool) -> None:
         self.keys = 0  # of the first server, that were compared
         self.has_compared_functions = False
+        self.skipped = 0  # keys of unsupported types, that only the first server has
         self._readers = first, second
         self._skips_unsupported = skips_unsupported
         is_exact = first.has_absolute_deadlines and second.has_absolute_deadlines
@@ -110,6 +111,7 @@ class Comparison:
                 return None if second is None else ONLY_IN_SECOND
             if second is None:
                 is_skipped = self._skips_unsupported and one and unsupported_kind(one[0])
+                self.skipped += bool(is_skipped)
                 return None if is_skipped else ONLY_IN_FIRST
             if first != second:
                 return VALUE if first[0] == second[0] else TYPE

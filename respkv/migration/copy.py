@@ -3,21 +3,23 @@
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
 from respkv.backup.progress import progress_bar
-from respkv.migration.errors import BadFile, MigrationError
+from respkv.migration.errors import BadFile, ImportEnded, MigrationError
 from respkv.migration.files.aof import files_at, read_commands
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.inventory import Inventory
 from respkv.migration.key_reader import KeyReader
 from respkv.migration.server import ALL_SLOTS, Server, time_ms_of
-from respkv.migration.target.batches import Batches, is_position_error
-from respkv.migration.target.deployment import FINISHED, NO_OFFSET, Deployment, Request
+from respkv.migration.target.batches import Batches
+from respkv.migration.target.deployment import NO_OFFSET, Deployment, Request, is_position_error
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.remote.capacity import EVICTED, EvictionWatch, count_keys, node_infos
 from respkv.remote.client import Refused
 from respkv.wire.run import Argv
 
@@ -61,7 +63,7 @@ def import_files(
     """Check all files, report what they hold, and then write it.
 
     Raises:
-        BackupError, Refused: the import failed.
+        ToolError, Refused: the import failed.
     """
     with ExitStack() as resources:
         try:
@@ -73,7 +75,7 @@ def import_files(
             report(inventory)
             inventory.check(deployment)
             if not is_dry_run:
-                with _importing(deployment, request) as batches:
+                with _importing(deployment, request, inventory) as batches:
                     _write(files, batches, inventory, replaces=len(paths) > 1)
         except BrokenPipeError:
             raise
@@ -120,11 +122,12 @@ def import_by_scan(
     """Copy each key as it is when the scan reaches it; return what was copied.
 
     Raises:
-        BackupError, Refused: the import failed.
+        ToolError, Refused: the import failed.
     """
     inventory = Inventory(request)
     with closing(KeyReader(server)) as reader:
         deployment.check_usable(request)
+        inventory.warnings += reader.warnings()
         counts = reader.databases()
         for db in list(counts):
             if deployment.database_for(db, request) is None:
@@ -138,7 +141,7 @@ def import_by_scan(
                 inventory.add(records)
         inventory.check(deployment)
         if not is_dry_run:
-            with _importing(deployment, request) as batches:
+            with _importing(deployment, request, inventory) as batches:
                 for records in _scanned(reader, counts, inventory.unsupported):
                     if inventory.unsupported.counts and not request.skips_unsupported:
                         raise MigrationError(inventory.unsupported.refusal())
@@ -167,22 +170,41 @@ def _scanned(
 
 
 @contextmanager
-def _importing(deployment: Deployment, request: Request) -> Iterator[Batches]:
+def _importing(deployment: Deployment, request: Request, inventory: Inventory) -> Iterator[Batches]:
     """Open the import, without the keys of an unfinished run; close it unless the body fails."""
     deployment.check_usable(request)  # again: checking the source may have taken minutes
     batches = Batches(deployment, ALL_SLOTS, request)
-    is_repeat = any([position.writer for position in batches.open()])
+    evictions = EvictionWatch(partial(node_infos, deployment.router))
+    try:
+        batches.open(deployment.resume())
+    except MigrationError:
+        batches.withdraw()
+        raise
     try:
         try:
-            if is_repeat:
+            if batches.may_have_keys:
                 batches.start_over()
             yield batches
             batches.flush()
+            if evictions.has_evicted():
+                raise MigrationError(EVICTED)
+            if written := deployment.client_writes():
+                inventory.warnings.append(f"{written}: either value may have replaced the other")
+            elif (
+                not inventory.commands
+                and (fewer := inventory.databases.total() - count_keys(deployment.router)) > 0
+            ):
+                inventory.warnings.append(
+                    f"{fewer:,} of the keys came more than once, and the last value has "
+                    "overwritten the others"
+                )
+            batches.finish()
         except Refused as refusal:
             if is_position_error(refusal):
                 batches.check_open()  # names the cause
             raise
-        deployment.end(FINISHED)
+    except ImportEnded:
+        raise  # clients may be using the target, so FLUSHALL is bad advice
     except BaseException as error:
         error.add_note(INCOMPLETE)
         raise

@@ -19,6 +19,15 @@ class ServerUnavailable(MigrationError):
     """A server that was named by its URL does not respond, or cannot serve yet."""
 
 
+class ImportEnded(MigrationError):
+    """Another command has closed the import. `outcome` is empty if the target was flushed."""
+
+    def __init__(self, outcome: bytes) -> None:
+        cause = outcome.decode(errors="replace") or "cancelled by a flush of the target"
+        super().__init__(f"the import was {cause}")
+        self.outcome = outcome
+
+
 def shown(key: bytes) -> str:
     """Return a key in quotes, shortened, and with control characters escaped."""
     start = key[:SHOWN_BYTES]

@@ -48,13 +48,13 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
     """Write the state at a cut, with one partition in memory at a time.
 
     Raises:
-        BackupError: the history cannot be replayed, or the data needs a dialect.
+        ToolError: the history cannot be replayed, or the data needs a dialect.
     """
     writer, is_importing = RdbWriter(file, dialect), False
     with progress_bar("exporting", None, " keys") as bar:
         for partition in history.partitions:
             keyspace, offset_ms = replay(history, partition, cut), partition.log_range.offset_ms
-            is_importing |= bool(keyspace.imports.positions)
+            is_importing |= keyspace.imports.is_open()
             writer.add_libraries(keyspace)
             try:
                 for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
@@ -83,22 +83,38 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
 def new_file(path: Path, replaces: bool) -> Iterator[IO[bytes]]:
     """Open a file that only its owner can read, and that gets its name once it is durable.
 
+    A file that is replaced keeps its owner and mode, and a symbolic link stays one.
+
     Raises:
         MigrationError: the file exists, or cannot be written.
     """
-    if path.exists() and not (replaces and path.is_file()):
-        remedy = ", or replace it with --force" * path.is_file()
-        raise MigrationError(f"{path} exists: name a new file{remedy}")
     temporary = ""
     try:
+        _check_name(path, replaces)
+        path = Path(os.path.realpath(path))
         descriptor, temporary = tempfile.mkstemp(".tmp", f"{path.name}.", path.parent)
         with open(descriptor, "w+b") as file:
             yield file
+            file.flush()
+            with suppress(FileNotFoundError, PermissionError):
+                old = path.stat()
+                os.fchown(descriptor, old.st_uid, old.st_gid)
+                os.fchmod(descriptor, old.st_mode & 0o777)
             os.fsync(descriptor)
-        os.replace(temporary, path)
+        try:
+            os.link(temporary, path)  # unlike a rename, this fails if another run was faster
+        except OSError:
+            _check_name(path, replaces)
+            os.replace(temporary, path)
         RealFileSystem().sync_directory(str(path.parent))
     except OSError as error:
         raise MigrationError(f"cannot write {path}: {error.strerror}") from None
     finally:
         with suppress(OSError):
             os.remove(temporary)
+
+
+def _check_name(path: Path, replaces: bool) -> None:
+    if path.exists() and not (replaces and path.is_file()):
+        remedy = ", or replace it with --force" * path.is_file()
+        raise MigrationError(f"{path} exists: name a new file{remedy}")

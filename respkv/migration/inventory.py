@@ -31,6 +31,7 @@ class Inventory:
         self.commands = 0  # of an AOF, after its snapshot
         self.memory_bytes = 0
         self.unsupported = Unsupported()
+        self.warnings: list[str] = []
         self._request = request
         # By type and magnitude of the encoded size: how many were seen, and the last sample's memory
         self._samples: dict[tuple[str, int], list[int]] = {}
@@ -96,6 +97,7 @@ class Inventory:
             "commands": self.commands,
             "memory_bytes": self.memory_bytes,
             "unsupported": dict(self.unsupported.counts),
+            "warnings": self.warnings,
         }
 
     def describe(self) -> str:

@@ -13,7 +13,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import Server, time_ms_of
 from respkv.remote.client import Refused, RespClient
-from respkv.remote.router import Address
+from respkv.remote.slot_map import Address
 
 SCAN_KEYS: Final = 500
 
@@ -44,6 +44,16 @@ class KeyReader:
         """Close all connections."""
         while self._clients:
             self._clients.popitem()[1].close()
+
+    def warnings(self) -> list[str]:
+        """Return why what is read may not be current. A follower of respkv always is."""
+        info = self.server.info(self._shards[0].address, "default")
+        if info.get("role") != "slave" or "respkv_version" in info:
+            return []
+        return [
+            f"{self.server.name} is a replica whose link is {info.get('master_link_status')}, "
+            "and may lack writes of its master"
+        ]
 
     def databases(self) -> dict[int, int]:
         """Return about how many keys each non-empty database has."""

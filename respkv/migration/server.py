@@ -1,5 +1,6 @@
 """Any server or cluster that speaks the Redis protocol, named by a URL."""
 
+import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -7,18 +8,27 @@ from typing import Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from respkv.admin.formatting import number_ranges
-from respkv.cluster.info_parser import parse_info
+from respkv.cluster.info_parser import parse_info, parse_info_value
 from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.network.tls.client import client_context
 from respkv.remote.client import Refused, RespClient, Unreachable
-from respkv.remote.router import TRANSIENT, Address
+from respkv.remote.refusals import is_login_refused, is_transient
+from respkv.remote.slot_map import Address, parse_slots
 from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 30.0
 ALL_SLOTS: Final = b"\1" * SLOTS
 # The names that redis-py gives these parameters of a URL
 _TLS_FILES: Final = ("ssl_ca_certs", "ssl_ca_path", "ssl_certfile", "ssl_keyfile")
+_TLS_PARAMETERS: Final = (*_TLS_FILES, "ssl_cert_reqs", "ssl_check_hostname")
+_PARAMETERS: Final = ("db", "username", "password", "ssl", *_TLS_PARAMETERS)
+# Prefixes of the parameters that only tune an application's client
+_IGNORED: Final = (
+    "socket_", "retry", "health_check_interval", "max_connections", "timeout", "protocol",
+    "decode_responses", "encoding", "client_name", "lib_", "family",
+)  # fmt: skip
+_FALSE: Final = ("0", "f", "false", "n", "no")
 
 
 @dataclass(frozen=True)
@@ -77,11 +87,17 @@ class Server:
         raise failure
 
     def _shards_at(self, asked: Address) -> list[Shard]:
-        if self.info(asked, "cluster").get("cluster_enabled") != "1":
+        info = self.info(asked, "default")
+        if "sentinel_masters" in info:
+            masters = [
+                parse_info_value(text) for name, text in info.items() if name.startswith("master")
+            ]
+            known = "".join([f"; {each['name']} is redis://{each['address']}" for each in masters])
+            raise MigrationError(f"{self.name} is a Sentinel: give the URL of the master{known}")
+        if info.get("cluster_enabled") != "1":
             return [Shard(asked, ALL_SLOTS)]
         slots: dict[Address, bytearray] = {}
-        for first, last, *nodes in sorted(self.call(asked, "CLUSTER", "SLOTS")):
-            addresses = [((host or b"").decode() or asked[0], port) for host, port, *_ in nodes]
+        for first, last, addresses in parse_slots(self.call(asked, "CLUSTER", "SLOTS"), asked[0]):
             served = slots.setdefault(addresses[0], bytearray(SLOTS))
             served[first : last + 1] = ALL_SLOTS[first : last + 1]
             self._known = list(dict.fromkeys(self._known + addresses))
@@ -103,9 +119,9 @@ class Server:
             raise ServerUnavailable(f"{_with_url_advice(str(error))}. Check the URL") from None
         except Refused as refusal:
             text = str(refusal).rstrip(".")
-            if text.startswith((*TRANSIENT, "NOMASTERLINK")):
+            if is_transient(refusal):
                 raise ServerUnavailable(f"{self.name} is not ready ({text}): try again") from None
-            if text.startswith(("NOAUTH", "WRONGPASS", "ERR invalid password", "ERR AUTH")):
+            if is_login_refused(refusal):
                 raise MigrationError(
                     f"{self.name} refuses the login ({text}): check the user and the password, "
                     f"in redis://USER:PASSWORD@HOST:PORT or in {self._variable}"
@@ -114,16 +130,22 @@ class Server:
 
 
 def server_at(url: str, password: str, variable: str) -> Server:
-    """Parse `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB][?TLS_FILES]`, or just `HOST:PORT`.
+    """Parse `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB][?PARAMETERS]`, or just `HOST:PORT`.
 
     `password` is the value of `variable`, and is used if the URL has none.
 
     Raises:
         ValueError: the URL is invalid; the message does not quote it, as it may hold a password.
     """
+    url = url.strip()
+    if "sentinel" in url.rpartition("://")[0]:
+        raise ValueError(
+            "this is the URL of a Sentinel: give that of the master, redis://HOST:PORT"
+        )
     try:
         parts = urlsplit(url if "://" in url else f"redis://{url}")
-        port, path = parts.port or 6379, parts.path.strip("/")
+        query = dict(parse_qsl(parts.query))
+        port, path = parts.port or 6379, query.get("db", parts.path.strip("/"))
         db = int(path) if path else None
         if parts.scheme not in ("redis", "rediss", "valkey", "valkeys") or not parts.hostname:
             raise ValueError
@@ -133,21 +155,44 @@ def server_at(url: str, password: str, variable: str) -> Server:
             "a URL has the form redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS; write "
             "special characters of a password as %XX"
         ) from None
-    files, tls = dict(parse_qsl(parts.query)), None
-    has_tls = parts.scheme in ("rediss", "valkeys")
-    if files.keys() - (_TLS_FILES if has_tls else ()):
-        raise ValueError(f"only a rediss:// URL has parameters: {', '.join(_TLS_FILES)}")
-    if has_tls:
-        try:
-            tls = client_context(*[files.get(name, "") for name in _TLS_FILES])
-        except OSError as error:
-            raise ValueError(_with_url_advice(str(error))) from None
-    user, password = unquote(parts.username or ""), unquote(parts.password or "") or password
+    for name in query:
+        if name not in _PARAMETERS and not name.startswith(_IGNORED):
+            named = f" {name}" * ("@" not in parts.query)  # or it may be part of a password
+            raise ValueError(
+                f"remove the URL's unknown parameter{named}; known are {', '.join(_PARAMETERS)}"
+            )
+    has_tls = parts.scheme in ("rediss", "valkeys") or query.get("ssl", "no").lower() not in _FALSE
+    if not has_tls and (misplaced := query.keys() & _TLS_PARAMETERS):
+        raise ValueError(f"{min(misplaced)} requires a rediss:// URL")
+    user = unquote(parts.username or "")
+    password = unquote(parts.password or "") or query.get("password") or password
     if user and not password and parts.password is None:  # as redis-cli reads PASSWORD@HOST
         user, password = "", user
     location = f"{parts.username}:@" * bool(user) + parts.netloc.rpartition("@")[2]
-    seed = Target(parts.hostname, port, password, tls=tls, user=user)
-    return Server(seed, parts._replace(netloc=location, path="").geturl(), db, variable)
+    tls = _tls_context(query) if has_tls else None
+    seed = Target(parts.hostname, port, password, tls=tls, user=user or query.get("username", ""))
+    kept = [
+        each
+        for each in parts.query.split("&")
+        if not unquote(each).startswith(("password=", "db="))
+    ]
+    stored = parts._replace(netloc=location, path="", query="&".join(kept), fragment="")
+    return Server(seed, stored.geturl(), db, variable)
+
+
+def _tls_context(query: dict[str, str]) -> ssl.SSLContext:
+    try:
+        context = client_context(*[query.get(name, "") for name in _TLS_FILES])
+    except OSError as error:
+        raise ValueError(_with_url_advice(str(error))) from None
+    required = query.get("ssl_cert_reqs", "required").lower().rpartition("cert_")[2]
+    if required not in ("none", "optional", "required"):
+        raise ValueError("ssl_cert_reqs must be none, optional or required")
+    if "ssl_check_hostname" in query:
+        context.check_hostname = query["ssl_check_hostname"].lower() not in _FALSE
+    if required == "none":
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 def time_ms_of(reply: Any) -> int:

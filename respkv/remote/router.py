@@ -23,8 +23,6 @@ from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.2
-# Errors that end by themselves. MISCONF does once a snapshot has freed the log.
-TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
 
 Result = TypeVar("Result")
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
+from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged, unwrapped
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -41,7 +42,9 @@ class Principal:
         return self._encoded
 
     def refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
-        """Return the error if the current ACL or the change feed forbids a command, else None."""
+        """Return the error if the current ACL, the change feed or an import forbids a command."""
+        if keyspace.watches_writes and (refused := write_refusal(keyspace, unwrapped(argv))):
+            return refused
         if keyspace.has_feed and keyspace.feed.name in argv:
             call = unwrapped(argv)
             try:

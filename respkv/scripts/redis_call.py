@@ -9,6 +9,7 @@ from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
+from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
@@ -227,6 +228,8 @@ class Caller:
         keyspace = self._keyspace
         if self._effects is None:
             raise CommandError(READ_ONLY)
+        if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
+            raise refused
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
         keyspace.applying = True

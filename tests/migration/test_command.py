@@ -64,3 +64,34 @@ def test_only_an_unrestricted_user_may_import(rules):
 def test_a_newer_payload_stays_refused_in_a_released_log(semantics, expected):
     restore = [b"RESTORE", b"a", b"0", seal(b"\0\1v", 14)]
     assert applied(Keyspace(), 1, restore, semantics=semantics).lookup(b"a") == expected
+
+
+def opening(policy, old=b"", new=b"1"):
+    return [b"RESPKV.IMPORT", b"OPEN", b"key", b"source", old, new, policy]
+
+
+def test_a_finished_import_is_neither_reopened_nor_aborted():
+    first = opening(b"report"), batch(b"1", b"2", "INCR a")
+    finish, abort = [
+        [b"RESPKV.IMPORT", b"CLOSE", b"key", each, b""] for each in (b"done", b"aborted")
+    ]
+    late = *first, abort, "RESPKV.IMPORT DEADLINE a 1"
+    keyspace = applied(Keyspace(), 5, *first, finish, *late, semantics=6)
+    assert (keyspace.lookup(b"a"), keyspace.imports.outcome) == (b"1", b"done")
+
+
+def test_an_import_that_was_taken_over_is_not_closed():
+    keyspace = applied(Keyspace(), 1, opening(b"report"), semantics=6)
+    close = [b"RESPKV.IMPORT", b"CLOSE", b"key", b"done", keyspace.imports.dump_positions()]
+    assert applied(
+        keyspace, 2, opening(b"report", b"1", b"2"), close, semantics=6
+    ).imports.is_open()
+
+
+@pytest.mark.parametrize(
+    ("policy", "value", "writes"), [(b"report", b"2", 1), (b"refuse", b"1", 0)]
+)
+def test_the_write_policy_survives_a_restart(policy, value, writes):
+    keyspace = applied(Keyspace(), 1, opening(policy), semantics=6)
+    keyspace = applied(keyspace, 2, "INCR a", batch(b"1", b"2", "INCR a"), semantics=6)
+    assert (keyspace.lookup(b"a"), keyspace.imports.client_writes) == (value, writes)

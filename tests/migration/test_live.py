@@ -8,10 +8,10 @@ import pytest
 
 from respkv.backup.times import now_ms
 from respkv.keyspace.positions.imports import Imports
+from respkv.migration.errors import ImportEnded
 from respkv.migration.live.follower import Follower
 from respkv.migration.server import server_at
 from respkv.migration.target import deployment
-from respkv.migration.target.batches import ImportEnded
 from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, run, succeed, wait_past
@@ -73,7 +73,8 @@ def test_partitions_that_are_ahead_skip_what_they_have(source, cluster, tmp_path
     with LiveImport(tmp_path, source.url, cluster) as tool:
         tool.wait_current(source.data)
         _, earlier = position()
-        assert source.data.run("INCR a", "WAIT 1 0") == [1, 1]
+        source.data.run("INCR a")
+        tool.wait(lambda: cluster.run("GET a") == [b"1"])
     # As if the tool had been killed after its batch for the partition of a, before that of b
     cluster.run(("RESPKV.IMPORT", "SEEK", "b", *position(), earlier), key_at=2)
     assert "continuing" in run("import", "--finish", "--port", cluster.port).out
@@ -82,7 +83,7 @@ def test_partitions_that_are_ahead_skip_what_they_have(source, cluster, tmp_path
 
 def test_the_cut_over_continues_a_stopped_import_and_corrects_old_ttls(start, target, tmp_path):
     source = start(REDIS_6)
-    with LiveImport(tmp_path, source.url, target) as tool:
+    with LiveImport(tmp_path, source.url, target, "--refuse-writes") as tool:
         tool.wait_current(source.data)
     source.data.run("SET late 1 EX 9000", "INCR count", db=3)
     latest_ms = now_ms() + 9_000_000
@@ -107,7 +108,7 @@ def test_a_ttl_is_kept_if_the_value_looks_like_an_option(start, target, tmp_path
 
 
 def test_a_late_geo_search_finds_a_key_that_has_expired_since(source, target, tmp_path):
-    with LiveImport(tmp_path, source.url, target) as tool:
+    with LiveImport(tmp_path, source.url, target, "--refuse-writes") as tool:
         tool.wait_current(source.data)
     script = """
         redis.call('GEOADD', 'places', 13, 38, 'home')
@@ -141,7 +142,7 @@ def test_a_follower_that_connects_after_the_cut_over_leaves_the_target_alone(sou
         succeed("import", source.url, "--finish", "--port", target.port)
         target.run("SET switched 1")
         with pytest.raises(ImportEnded, match="finished"):
-            late.run(is_repeat=True)
+            late.open(is_repeat=True)
     assert target.run("GET switched") == [b"1"]
 
 
@@ -155,7 +156,7 @@ def test_a_follower_that_connects_while_partitions_end_reopens_none(source, clus
         cluster.run("RESPKV.IMPORT END b finished", key_at=2)
         cluster.run("SET b switched")
         with pytest.raises(ImportEnded, match="finished"):
-            late.run(is_repeat=True)
+            late.open(is_repeat=True)
     assert cluster.run("GET b") == [b"switched"]
 
 
@@ -184,6 +185,8 @@ def test_a_failed_cut_over_leaves_the_source_in_use(source, target, tmp_path):
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
         target.run("SET stray 1")
+        tool.wait(lambda: "'stray'" in str(tool.events("warning")))
+        assert "'stray'" in fail("import", "--finish", "--no-compare", "--port", target.port)
         error = fail("import", "--finish", "--port", target.port)
         assert "key 'stray' of database 0 is missing in the source" in error
         assert "Do not switch" in error
@@ -198,7 +201,8 @@ def test_an_import_continues_at_the_promoted_replica(source, start, target, tmp_
         tool.wait_current(source.data)
         replica = start(REDIS_7, "--replicaof", "127.0.0.1", source.port)
         wait_until(lambda: replica.data.info("master_link_status") == "up")
-        assert source.data.run("INCR count", "WAIT 2 0") == [1, 2]
+        assert source.data.run("INCR count", "WAIT 1 0") == [1, 1]
+        tool.wait(lambda: target.run("GET count") == [b"1"])
     assert "URL of the master" in fail("import", replica.url, "--finish", "--port", target.port)
     source.kill()
     replica.data.run("REPLICAOF NO ONE", "INCR count")
@@ -218,6 +222,10 @@ def test_tls_and_a_user_with_the_documented_permissions(start, target, tmp_path,
     assert "WRONGPASS" in error
     assert "mistaken" not in error
     succeed("import", f"rediss://mover:s3%2Fcret@{url}", "--dry-run", "--port", target.port)
+    unverified = f"127.0.0.1:{port}?ssl_certfile={cert}&ssl_keyfile={key}&ssl_cert_reqs="
+    scan = "--scan", "--dry-run", "--port", target.port
+    assert "not trusted" in fail("import", f"rediss://{unverified}required", *scan)
+    succeed("import", f"rediss://{unverified}CERT_NONE", *scan)
     assert not target.all_keys()
     monkeypatch.setenv("RESPKV_SOURCE_PASSWORD", "s3/cret")
     succeed("import", f"rediss://mover@{url}", "--finish", "--port", target.port)

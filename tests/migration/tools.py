@@ -2,9 +2,13 @@
 
 import json
 import subprocess
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
+from respkv.cluster.info_parser import parse_info
+from respkv.migration.target import deployment
+from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.conftest import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -58,17 +62,29 @@ class LiveImport:
         for port in source.ports:
             with source.connect(port) as client:
                 key = next(f"mark{n}" for n in range(99) if source.router()(f"mark{n}") == port)
-                self.wait(partial(_is_acknowledged, client, key))
+                self.wait(partial(_has_backlog, client))
+                client.call("INCR", key)
+                info = parse_info(client.call("INFO", "replication").decode())
+                self.wait(partial(self._has_committed, info))
+
+    def _has_committed(self, info):
+        seed = Target("127.0.0.1", self._target.port, "")
+        with closing(deployment.Deployment(seed, WAIT_TIMEOUT_SECONDS)) as target:
+            shards = target.positions().values()
+        history, offset = info["master_replid"], int(info["master_repl_offset"])
+        return any(
+            all(each.replication_id == history and each.offset >= offset for each in positions)
+            for positions in shards
+        )
 
     def status(self):
         """Return the exit status."""
         return self.process.wait(WAIT_TIMEOUT_SECONDS)
 
 
-def _is_acknowledged(client, key):
-    if b"connected_slaves:0" in client.call("INFO", "replication"):
-        return False  # a write might not advance the offset
-    return client.pipeline(f"INCR {key}", "WAIT 1 500")[1] == 1
+def _has_backlog(client):
+    """Return whether a replica is connected; before that, a write might not advance the offset."""
+    return b"state=online" in client.call("INFO", "replication")
 
 
 def assert_equal(source: Deployment, target: Deployment, kind: str) -> None:

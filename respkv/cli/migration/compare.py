@@ -43,11 +43,20 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
             count += 1
             if count <= options.limit:
                 listed.append(difference)
+        warnings = one.warnings() + other.warnings()
+        for reader, db in zip((one, other), named[:1] + named[-1:], strict=False):
+            if reader.databases().keys() - {db}:
+                warnings.append(
+                    f"the keys of {reader.server.name} outside database {db} were left out"
+                )
+    if comparison.skipped:
+        warnings.append(f"keys of unsupported types that were skipped: {comparison.skipped:,}")
     lines = [each.describe(first.name, second.name) for each in listed]
     if count > len(listed):
         lines.append(f"... and {count - len(listed):,} more; raise --limit to list them")
     if not comparison.has_compared_functions:
         lines.append("Functions were not compared: a server refuses FUNCTION DUMP.")
+    lines += [f"Warning: {each}." for each in warnings]
     verdict = f"{count:,} difference{'s' * (count != 1)}" if count else "both sides are equal"
     lines.append(f"Compared {comparison.keys:,} key{'s' * (comparison.keys != 1)}: {verdict}.")
     result = {
@@ -56,6 +65,7 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
         "functions_compared": comparison.has_compared_functions,
         "difference_count": count,
         "differences": list(map(_fields, listed)),
+        "warnings": warnings,
     }
     common.show(options, result, lines)
     return 1 if count else 0

@@ -14,14 +14,13 @@ from typing import Final
 from respkv.cli.backup import common
 from respkv.cli.migration.common import SOURCE_PASSWORD, URL_HELP, EventPrinter, parse_server
 from respkv.migration.copy import import_by_scan, import_files
-from respkv.migration.errors import MigrationError
+from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.migration.inventory import Inventory
 from respkv.migration.live.cutover import PAUSE_HOURS, Cutover, CutoverOptions
 from respkv.migration.live.followers import STATUS_SECONDS, Followers, inspect_source
 from respkv.migration.live.link import SCAN_LIMITS
 from respkv.migration.server import Server
-from respkv.migration.target.batches import ImportEnded
-from respkv.migration.target.deployment import ABORTED, FINISHED, Deployment, Request
+from respkv.migration.target.deployment import FINISHED, Deployment, Request
 
 _ADDRESS: Final = re.compile(r"[^/]+:\d+")
 
@@ -75,6 +74,11 @@ def _parser() -> argparse.ArgumentParser:
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--skip-unsupported", action="store_true", help="leave out module types and their commands")
     add("--dry-run", action="store_true", help="check everything, and show what would be imported")
+    add(
+        "--refuse-writes",
+        action="store_true",
+        help="the target refuses clients' writes until the import ends",
+    )
     action("--scan", action="store_true", help="copy once by SCAN, if the source refuses PSYNC")
     action("--finish", action="store_true", help="pause the source's writes, drain, and compare")
     action("--abort", action="store_true", help="end an unfinished import, and keep its keys")
@@ -92,10 +96,12 @@ def _run(
     request = Request(
         origin + " --scan" * options.scan, is_live, options.db, options.skip_unsupported
     )
-    with closing(Deployment(options.target, options.timeout)) as deployment:
+    with closing(Deployment(options.target, options.timeout, options.refuse_writes)) as deployment:
         if options.abort:
             _abort(deployment, options)
         elif options.finish:
+            if server is None and deployment.is_finished():
+                raise MigrationError("the target holds no live import: the last one has finished")
             request = _continued(request, deployment.open_request())
             server = server or parse_server(parser, request.origin, SOURCE_PASSWORD)
             _finish(server, deployment, request, options)
@@ -125,8 +131,9 @@ def _copy(
     what = f"{keys:,} key{'s' * (keys != 1)}"
     what += f" and {inventory.commands:,} commands" * bool(inventory.commands)
     done = "Nothing was written. This would import" if options.dry_run else "Imported"
+    warnings = [f"Warning: {each}." for each in inventory.warnings]
     summary = f"{done} {what} into {options.host}:{options.port}."
-    common.show(options, inventory.fields() | {"dry_run": options.dry_run}, [summary])
+    common.show(options, inventory.fields() | {"dry_run": options.dry_run}, [summary, *warnings])
 
 
 def _follow(
@@ -140,6 +147,8 @@ def _follow(
         try:
             with closing(Followers(server, deployment, request, report)) as followers:
                 finish = f"respkv import --finish --host {options.host} --port {options.port}"
+                if options.password or options.target.tls:
+                    finish += ", with the same login and TLS options"
                 report("started", f"importing {server.name}; to cut over, run {finish}", {})
                 while True:
                     followers.watch(STATUS_SECONDS)
@@ -180,28 +189,37 @@ def _finish(
         try:
             outcome = cutover.run(settings)
         except BaseException as error:
-            error.add_note("Do not switch clients: the source remains in use.")
+            error.add_note(
+                "A cut-over has finished meanwhile, so clients may switch to the target."
+                if cutover.is_finished()
+                else "Do not switch clients: the source remains in use."
+            )
             raise
-    lines = [f"The target has every write of the source, after {outcome.drain_seconds:.2f} s."]
+    scope = "the source" if request.only_db is None else f"the source's database {request.only_db}"
+    writes = "supported write" if request.skips_unsupported else "write"
+    lines = [f"The target has every {writes} of {scope}, after {outcome.drain_seconds:.2f} s."]
     if outcome.compared_keys is not None:
         lines.append(
             f"Both sides are equal: {outcome.compared_keys:,} keys, compared in "
             f"{outcome.compare_seconds:.2f} s."
         )
+    lines += [f"Warning: {each}." for each in outcome.warnings]
     lines.append(f"Clients may switch to {options.host}:{options.port} now.")
     if settings.pauses:
         lines.append(
             f"The source's writes stay paused for {PAUSE_HOURS} hours, or until it restarts. To "
             "stay with the source instead, run CLIENT UNPAUSE on each of its masters."
         )
-    common.show(options, {"event": "finished", **asdict(outcome)}, lines)
+    common.show(
+        options, {"event": "finished", "database": request.only_db, **asdict(outcome)}, lines
+    )
 
 
 def _abort(deployment: Deployment, options: argparse.Namespace) -> None:
     begun = deployment.open_request()
     summary = "The target holds no unfinished import."
     if begun is not None:
-        deployment.end(ABORTED)
+        deployment.abort()
         summary = (
             f"Aborted the import of {begun.origin}. The target keeps the keys that it has, which "
             "may not be all; FLUSHALL removes them."

@@ -5,6 +5,7 @@ diverge. The leader alone runs such a command, speculatively, and the log entry 
 commands that store the result.
 """
 
+from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import Argv, lookup
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
@@ -16,6 +17,8 @@ def run_logged(keyspace: Keyspace, argv: Argv) -> Reply:
     command = lookup(argv[0])
     if command is None or keyspace.effects is None:
         raise InvariantViolation(f"cannot log {argv[0]!r}: unknown, or not in a speculative run")
+    if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
+        raise refused  # as the replicas would
     keyspace.effects.add(keyspace.db_index, argv)
     keyspace.applying = True
     try:

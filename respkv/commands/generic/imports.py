@@ -3,7 +3,8 @@
 The first argument of each subcommand is any key of the partition. It only routes the command.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
@@ -30,7 +31,7 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase, ReservedForFeed, quoted
 from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.positions.imports import FAILED
+from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import RequestParser
@@ -38,22 +39,51 @@ from respkv.wire.run import Run
 
 CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
 POSITION_ERROR: Final = b"POSITION the import is at another position"
+FENCING_SEMANTICS: Final = 6
+_NOT_EMPTY: Final = b"NOTEMPTY an import cannot begin in a partition that has keys"
 _FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 
 container("RESPKV.IMPORT", group="server", flags=_FLAGS)
 
 
-def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
+def _subcommand(
+    name: str, arity: int, flags: int, since: int = NEWER_COMMANDS_SEMANTICS
+) -> Callable[[HandlerT], HandlerT]:
     return command(
         name=f"RESPKV.IMPORT|{name}", arity=arity, flags=_FLAGS | flags, group="server",
-        keys=(2, 2, 1), access="not_key", since=NEWER_COMMANDS_SEMANTICS,
+        keys=(2, 2, 1), access="not_key", since=since,
     )  # fmt: skip
 
 
 @_subcommand("STATE", 3, READONLY)
 def state(keyspace: Keyspace, argv: Argv) -> Reply:
-    """STATE key: return the snapshot chunk of the partition's `Imports`."""
-    return keyspace.imports.dump()
+    """STATE key: return the partition's outcome and positions."""
+    return keyspace.imports.dump_positions()
+
+
+@_subcommand("WRITTEN", 3, READONLY, FENCING_SEMANTICS)
+def written(keyspace: Keyspace, argv: Argv) -> Reply:
+    """WRITTEN key: return how many changes clients have made during the import, and the last key."""
+    return [keyspace.imports.client_writes, keyspace.imports.written_key]
+
+
+@_subcommand("OPEN", 7, WRITE | FREES, FENCING_SEMANTICS)
+def open_(keyspace: Keyspace, argv: Argv) -> Reply:
+    """OPEN key source old new policy: like SEEK, but never begin an import over other data.
+
+    The policy REFUSE lasts until the import ends, whatever a later run asks for.
+    """
+    imports = keyspace.imports
+    if argv[6] not in (REPORT, REFUSE) or not argv[5]:
+        raise BadSyntax
+    is_first = not (imports.is_open() or argv[4] or imports.outcome == REOPENED)
+    if is_first and any([database.keys for database in keyspace.databases]):
+        raise CommandError(_NOT_EMPTY)
+    seek(keyspace, argv[:6])
+    if imports.write_policy != REFUSE:
+        imports.write_policy = argv[6]
+    keyspace.watches_writes = True
+    return OK
 
 
 @_subcommand("SEEK", 6, WRITE | FREES)
@@ -65,6 +95,8 @@ def seek(keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.imports.outcome = b""
         if not new:
             del keyspace.imports.positions[name]
+            if not keyspace.imports.is_open():
+                end(keyspace, [*argv[:3], b""])
     return OK
 
 
@@ -86,8 +118,9 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
     imports.positions[name] = old + FAILED
     try:
         keyspace.select(0)
-        for run in runs:
-            _apply_run(keyspace, run, now_ms)
+        with _own_writes(keyspace):
+            for run in runs:
+                _apply_run(keyspace, run, now_ms)
     finally:
         keyspace.may_block = may_block
         keyspace.now_ms = keyspace.leader_ms = now_ms
@@ -111,16 +144,18 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     if imports.positions.get(name) != position:
         raise CommandError(POSITION_ERROR)
     if all(slots):
-        keyspace.flush(db)
-        keyspace.imports = imports  # any other flush cancels the import
+        with _own_writes(keyspace):
+            keyspace.flush(db)
+            keyspace.imports = imports  # any other flush cancels the import
         return 0
     selected_db = keyspace.db_index
     keyspace.select(db)
     keyspace.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
     cursor, keys = scan_copied(keyspace, cursor, CLEARED_KEYS)
-    for key in keys:
-        if slots[slot_of(key)] and keyspace.delete(key):
-            keyspace.record_change(b"del", key)
+    with _own_writes(keyspace):
+        for key in keys:
+            if slots[slot_of(key)] and keyspace.delete(key):
+                keyspace.record_change(b"del", key)
     keyspace.select(selected_db)
     return cursor
 
@@ -128,8 +163,27 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
 @_subcommand("END", 4, WRITE | FREES)
 def end(keyspace: Keyspace, argv: Argv) -> Reply:
     """END key outcome: forget all positions, so that keys expire again."""
-    keyspace.imports.positions.clear()
+    keyspace.imports, keyspace.watches_writes = Imports(), False
     keyspace.imports.outcome = argv[3]
+    return OK
+
+
+@_subcommand("CLOSE", 5, WRITE | FREES, FENCING_SEMANTICS)
+def close(keyspace: Keyspace, argv: Argv) -> Reply:
+    """CLOSE key outcome state: like END, if STATE is still `state`; if that is empty, if open."""
+    imports = keyspace.imports
+    if not (argv[4] == imports.dump_positions() if argv[4] else imports.is_open()):
+        raise CommandError(POSITION_ERROR)
+    return end(keyspace, argv)
+
+
+@_subcommand("DEADLINE", 4, WRITE | FREES, FENCING_SEMANTICS)
+def deadline(keyspace: Keyspace, argv: Argv) -> Reply:
+    """DEADLINE key unix-ms: PEXPIREAT for the cut-over, which has no effect after the import."""
+    if keyspace.imports.is_open():
+        call = [b"PEXPIREAT", *argv[2:]]
+        with _own_writes(keyspace):
+            resolve(call).handler(keyspace, call)
     return OK
 
 
@@ -144,6 +198,16 @@ def forget(keyspace: Keyspace, argv: Argv) -> Reply:
 def is_importable(found: Command) -> bool:
     """Return whether APPLY runs this command: a write that every replica can run for itself."""
     return found.flags & (WRITE | CONNECTION | INTERNAL | SPECULATIVE) == WRITE
+
+
+@contextmanager
+def _own_writes(keyspace: Keyspace) -> Iterator[None]:
+    """Keep the import's changes from being counted as those of a client."""
+    keyspace.watches_writes = False
+    try:
+        yield
+    finally:
+        keyspace.watches_writes = bool(keyspace.imports.write_policy)
 
 
 def _is_repeat(keyspace: Keyspace, name: bytes, old: bytes, new: bytes) -> bool:

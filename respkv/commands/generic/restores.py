@@ -138,7 +138,7 @@ def abort(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _refuse_during_import(keyspace: Keyspace) -> None:
-    if keyspace.imports.positions:
+    if keyspace.imports.is_open():
         raise CommandError(_IMPORTING)
 
 

@@ -84,6 +84,7 @@ def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
                 keyspace.blocked.load(joined)
             elif joined[:1] == b"I":
                 keyspace.imports.load(joined)
+                keyspace.watches_writes = bool(keyspace.imports.write_policy)
             elif joined[:1] == b"B":
                 keyspace.restore.load(joined)
             elif joined[:1] == b"R":

@@ -15,7 +15,9 @@ from respkv.admin.feed import (
 )
 from respkv.migration.errors import MigrationError
 from respkv.remote.client import Refused
-from respkv.remote.router import Address, Router
+from respkv.remote.refusals import is_unknown_command
+from respkv.remote.router import Router
+from respkv.remote.slot_map import Address
 from respkv.remote.target import Target
 
 # Readers poll: XREAD BLOCK would need a connection for each partition, and is a log entry.
@@ -33,7 +35,7 @@ class FeedClient:
         try:
             self.names: list[bytes] = self.router.call(FEED, b"STREAMS")
         except Refused as refusal:
-            if "unknown command" not in str(refusal):
+            if not is_unknown_command(refusal):
                 raise
             raise MigrationError(
                 f"{seed.host}:{seed.port} is not respkv 0.3.0 or later: name one with --host and "

@@ -1,8 +1,9 @@
 """The Redis or Valkey that `respkv export --follow` writes to."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 from respkv.admin.feed import FEED
 from respkv.cluster.info_parser import parse_info
@@ -15,7 +16,12 @@ from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call
 from respkv.migration.key_reader import SCAN_KEYS, Dumped
 from respkv.migration.server import Server
+from respkv.remote.capacity import EvictionWatch
 from respkv.remote.client import Refused
+from respkv.remote.large_values import writing_commands
+
+LARGE_BYTES: Final = 1 << 20  # the lowest proto-max-bulk-len; a larger container goes in pieces
+_EXPORTS: Final = re.compile(rb"^id=(\d+) .* name=respkv-export:(\w+) ", re.MULTILINE)
 
 
 class Destination:
@@ -34,11 +40,31 @@ class Destination:
         if "respkv_version" not in info:
             version = version_of(server.call(address, "FUNCTION", "DUMP"))
             self._version = VALKEY_9 if is_valkey(version) else min(version, REDIS_8_8)
+        self._evictions = EvictionWatch(lambda: {address: server.info(address, "default")})
         self._client = server.connect(address)
 
     def close(self) -> None:
         """Close the connection."""
         self._client.close()
+
+    def claim(self, run: str) -> None:
+        """Raise MigrationError if another export is connected: it could write an older value last."""
+        with self._server.explaining(), suppress(Refused):  # the user may lack these commands
+            self._client.call("CLIENT", "SETNAME", f"respkv-export:{run}")
+            for number, other in _EXPORTS.findall(self._client.pipeline([(b"CLIENT", b"LIST")])[0]):
+                if other.decode() != run:
+                    raise MigrationError(
+                        f"another respkv export writes to {self._server.name}: stop it. If its "
+                        f"machine is gone, run CLIENT KILL ID {int(number)} at that server"
+                    )
+
+    def check_evictions(self) -> None:
+        """Raise MigrationError if it has evicted keys since this connection was opened."""
+        if self._evictions.has_evicted():
+            raise MigrationError(
+                f"{self._server.name} has evicted keys to free memory: raise its maxmemory, and "
+                "export again with --force"
+            )
 
     def has_feed(self) -> bool:
         """Return whether it is a respkv whose feed is on, as the source is."""
@@ -60,7 +86,11 @@ class Destination:
 
     def write(self, db: int, values: dict[bytes, Dumped | None]) -> None:
         """Replace keys, and delete those whose value is None."""
-        self.run(db, [self._replacing(key, dumped) for key, dumped in values.items()])
+        calls = [call for key, dumped in values.items() for call in self._replacing(key, dumped)]
+        for replies in self.run(db, calls):
+            for reply in replies if isinstance(replies, list) else ():  # of EXEC
+                if isinstance(reply, Exception):
+                    raise MigrationError(f"{self._server.name} refuses a command ({reply})")
 
     def run(self, db: int, calls: list[Call]) -> list[Any]:
         """Run calls in a database."""
@@ -68,10 +98,16 @@ class Destination:
             self._client.call("SELECT", str(db))  # not pipelined: nothing may run if it fails
             return self._client.pipeline(calls)
 
-    def _replacing(self, key: bytes, dumped: Dumped | None) -> Call:
+    def _replacing(self, key: bytes, dumped: Dumped | None) -> list[Call]:
         if dumped is None:
-            return b"UNLINK", key
+            return [(b"UNLINK", key)]
         payload, deadline_ms = dumped
+        # Every Redis has the commands for the oldest format. respkv limits a transaction's size.
+        if len(payload) > LARGE_BYTES and version_of(payload) == REDIS_7_0 and self._version:
+            value = load_value(payload, body_bytes(payload), REDIS_7_0)
+            if value[0] not in ("string", "stream"):
+                pieces: Any = writing_commands(key, value, deadline_ms, is_small=False)
+                return [(b"MULTI",), (b"UNLINK", key), *pieces, (b"EXEC",)]
         if self._version is not None and version_of(payload) not in (REDIS_7_0, self._version):
             value = load_value(payload, body_bytes(payload), version_of(payload))
             if isinstance(value[1], ExpiringHash) and self._version < REDIS_7_4:
@@ -80,4 +116,4 @@ class Destination:
                     "not support: export to Redis 7.4, Valkey 9.0 or later"
                 )
             payload = seal(dump_value(value, self._version), self._version)
-        return b"RESTORE", key, deadline_ms, payload, b"REPLACE", b"ABSTTL"
+        return [(b"RESTORE", key, deadline_ms, payload, b"REPLACE", b"ABSTTL")]

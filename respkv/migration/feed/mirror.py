@@ -5,6 +5,7 @@ an event of its own. For the same reason a flush or a swap cannot be repeated at
 which may hold newer values already: the database is scanned again instead.
 """
 
+import secrets
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -70,6 +71,7 @@ class Mirror:
         while self._scans or not self._cursor.has_reached(end):
             self.step()
         self.copy_functions()
+        self._destination.check_evictions()
 
     def copy_functions(self) -> None:
         """Copy the function libraries, which have no events, if they have changed."""
@@ -120,6 +122,7 @@ class LiveExport:
         self._source = source
         self._server = server
         self._report = report
+        self._run = secrets.token_hex(8)
         self._reached_at = time.monotonic()  # when the destination last responded
 
     def check(self, replaces: bool) -> None:
@@ -142,12 +145,13 @@ class LiveExport:
         """Follow until stopped.
 
         Raises:
-            BackupError, Refused: a side is unavailable for `timeout` seconds, or refuses a command.
+            ToolError, Refused: a side is unavailable for `timeout` seconds, or refuses a command.
         """
         while True:
             try:
                 with closing(Destination(self._server)) as destination:
-                    return self._follow(Mirror(self._source, destination))
+                    destination.claim(self._run)
+                    return self._follow(Mirror(self._source, destination), destination)
             except ServerUnavailable:
                 if time.monotonic() - self._reached_at > timeout:
                     raise
@@ -160,7 +164,7 @@ class LiveExport:
                 reason = "The feed has a gap; if that recurs, raise 'respkv feed on --keep'"
             self._report("warning", f"{reason}. Copying all keys again.", {})
 
-    def _follow(self, mirror: Mirror) -> None:
+    def _follow(self, mirror: Mirror, destination: Destination) -> None:
         if mirror.prefixes:
             self._report("warning", "Only the keys with the feed's prefixes are exported.", {})
         status_due = 0.0
@@ -169,6 +173,7 @@ class LiveExport:
                 time.sleep(POLL_SECONDS)
             if time.monotonic() >= status_due:
                 mirror.copy_functions()
+                destination.check_evictions()
                 self._reached_at = time.monotonic()
                 status_due = self._reached_at + STATUS_SECONDS
                 self._report_phase(

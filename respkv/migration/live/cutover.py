@@ -2,18 +2,20 @@
 
 import time
 from contextlib import closing, nullcontext, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
+from respkv.keyspace.positions.imports import Imports
 from respkv.migration.compare import DEADLINE, ONLY_IN_SECOND, Comparison, Difference
-from respkv.migration.errors import MigrationError
+from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.migration.key_reader import KeyReader
 from respkv.migration.live.follower import Report, client_name
 from respkv.migration.live.followers import Followers, checked_shards
 from respkv.migration.live.pause import pause_writes, paused_writes
 from respkv.migration.server import Server, slot_ranges
-from respkv.migration.target.deployment import FINISHED, Deployment, Position, Request
-from respkv.remote.client import pack_command
+from respkv.migration.target.deployment import COMMAND, FINISHED, Deployment, Position, Request
+from respkv.remote.client import Refused, Unreachable, pack_command
+from respkv.remote.errors import ToolError
 from respkv.remote.pipeline import Pipeline
 
 POLL_SECONDS: Final = 0.01
@@ -38,6 +40,7 @@ class Outcome:
     drain_seconds: float = 0.0
     compare_seconds: float = 0.0
     compared_keys: int | None = None
+    warnings: list[str] = field(default_factory=list)  # what the target lacks
 
 
 class Cutover:
@@ -51,6 +54,7 @@ class Cutover:
         self._request = request
         self._report = report
         self._followers: Followers | None = None
+        self._infos: list[dict[str, str]] = []  # of the masters, at the last drain
         self._shards = checked_shards(server, deployment, request)
         self._layout = [
             (slot_ranges(shard.slots).encode(), deployment.partitions_of(shard.slots))
@@ -66,25 +70,71 @@ class Cutover:
         """Return once clients may switch.
 
         Raises:
-            BackupError, Refused: they must not switch, and the source accepts writes again.
+            ToolError, Refused: unless `is_finished`, the source accepts writes again.
         """
+        changes = self._count_changes()
         self._catch_up()
         outcome, began = Outcome(), time.monotonic()
-        with paused_writes(self._server, self._shards) if options.pauses else nullcontext():
+        pause = paused_writes(self._server, self._shards, self.is_finished)
+        with pause if options.pauses else nullcontext():
             if options.pauses:
                 self._report("paused", "writes are paused at the source", {})
             self._drain(options.timeout)
             if options.compares:
                 drained = time.monotonic()
-                outcome.compared_keys = self._compare()
+                outcome.compared_keys = self._compare(outcome.warnings)
                 outcome.compare_seconds = time.monotonic() - drained
+            elif written := self._deployment.client_writes():
+                raise MigrationError(
+                    f"{written}: omit --no-compare, to see whether the sides differ"
+                )
+            outcome.warnings += self._left_out()
             if options.pauses:
                 pause_writes(self._server, self._shards, PAUSE_HOURS * 3_600_000)
             self._drain(options.timeout)  # the short pause may have lapsed
             self._check_masters()
-            self._deployment.end(FINISHED)
+            self._deployment.finish(self._is_complete)
+            if options.pauses:  # another cut-over may have failed, and ended the pause
+                with suppress(MigrationError):
+                    pause_writes(self._server, self._shards, PAUSE_HOURS * 3_600_000)
+        if not options.pauses:
+            with suppress(MigrationError):
+                if self._count_changes() > changes:
+                    outcome.warnings.append(
+                        "the source has taken writes during the cut-over, and any later ones are "
+                        "missing in the target: stop its writers, and run respkv compare"
+                    )
         outcome.drain_seconds = time.monotonic() - began - outcome.compare_seconds
         return outcome
+
+    def is_finished(self) -> bool:
+        """Return whether any cut-over is known to have succeeded; do not wait for the target."""
+        seed = self._deployment.seed.with_timeout(CAUGHT_UP_SECONDS)
+        with suppress(ToolError, Refused, Unreachable), closing(Deployment(seed, 0)) as own:
+            return own.is_finished()
+        return False
+
+    def _count_changes(self) -> int:
+        infos = [self._server.info(shard.address, "persistence") for shard in self._shards]
+        return sum([int(info.get("rdb_changes_since_last_save", 0)) for info in infos])
+
+    def _is_complete(self, partition: int, state: Imports) -> bool:
+        return state.positions.keys() <= dict(self._layout).keys() and all(
+            _is_at(state.positions.get(shard), info)
+            for info, (shard, partitions) in zip(self._infos, self._layout, strict=True)
+            if partition in partitions
+        )
+
+    def _left_out(self) -> list[str]:
+        warnings, only_db = [], self._request.only_db
+        if only_db is not None:
+            with closing(KeyReader(self._server)) as source:
+                counts = sorted(source.databases().items())
+            if others := [f"{keys:,} in database {db}" for db, keys in counts if db != only_db]:
+                warnings.append(f"keys of other databases were left out: {', '.join(others)}")
+        if self._request.skips_unsupported:
+            warnings.append("any keys and commands of unsupported types were skipped")
+        return warnings
 
     def _catch_up(self) -> None:
         while True:
@@ -121,6 +171,7 @@ class Cutover:
         """Return whether all partitions commit, in time, what the source has written until now."""
         deadline = time.monotonic() + seconds
         infos = [self._server.info(shard.address, "replication") for shard in self._shards]
+        self._infos = infos
         for info, (shard, partitions) in zip(infos, self._layout, strict=True):
             if info["role"] != "master":
                 raise MigrationError(
@@ -128,7 +179,11 @@ class Cutover:
                     f"of the master, {info.get('master_host')}:{info.get('master_port')}"
                 )
             for partition in partitions:
-                while not _is_at(self._deployment.state(partition).positions.get(shard), info):
+                while not _is_at(
+                    (state := self._deployment.state(partition)).positions.get(shard), info
+                ):
+                    if state.outcome and not self._deployment.positions():
+                        raise ImportEnded(state.outcome)
                     if time.monotonic() > deadline:
                         return False
                     if self._followers is None:
@@ -137,12 +192,13 @@ class Cutover:
                         self._followers.watch(POLL_SECONDS)
         return True
 
-    def _compare(self) -> int:
+    def _compare(self, warnings: list[str]) -> int:
         """Return how many keys both sides have; raise MigrationError if they differ."""
         deployment, only_db = self._deployment, self._request.only_db
         pair = None if only_db is None else (only_db, 0 if deployment.is_cluster_mode else only_db)
         node = deployment.seed.peer(*deployment.router.nodes[0])
         differences: list[Difference] = []
+        expire = (COMMAND, b"DEADLINE") if deployment.has_fencing else (b"PEXPIREAT",)
         corrections = Pipeline(deployment.router)
         with (
             closing(KeyReader(self._server)) as source,
@@ -156,17 +212,25 @@ class Cutover:
                         break
                     continue
                 db = each.db if pair is None else pair[1]
-                commands = (b"SELECT", db), (b"PEXPIREAT", each.key, each.deadlines_ms[0] or 1)
+                commands = (b"SELECT", db), (*expire, each.key, each.deadlines_ms[0] or 1)
                 corrections.add(each.key, b"".join(map(pack_command, commands)), 2)
         corrections.flush()
         deployment.close()  # its connections have other databases selected
         if differences:
+            if deployment.is_finished():  # by another cut-over, and clients have switched
+                raise ImportEnded(FINISHED)
             listed = "; ".join([each.describe("the source", "the target") for each in differences])
             raise MigrationError(
                 f"the two sides differ: {listed}. If a client has written to the target, empty it "
                 "with FLUSHALL, and import again"
             )
-        return comparison.keys
+        if comparison.skipped:
+            warnings.append(
+                f"keys of unsupported types that the target lacks: {comparison.skipped:,}"
+            )
+        if not comparison.has_compared_functions:
+            warnings.append("functions were not compared, because a server refuses FUNCTION DUMP")
+        return comparison.keys - comparison.skipped
 
 
 def _is_at(stored: bytes | None, info: dict[str, str]) -> bool:

@@ -15,11 +15,15 @@ from respkv.migration.server import Server, Shard
 from respkv.migration.target.batches import (
     ROUND_BYTES,
     Batches,
-    ImportEnded,
-    is_position_error,
     resharded,
 )
-from respkv.migration.target.deployment import NO_OFFSET, Deployment, Position, Request
+from respkv.migration.target.deployment import (
+    NO_OFFSET,
+    Deployment,
+    Position,
+    Request,
+    is_position_error,
+)
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported
@@ -56,18 +60,18 @@ class Follower:
         self._request = request
         self._report = report
         self._batches = Batches(deployment, shard.slots, request)
-        self._may_have_keys = False  # the target, of this shard
         self._stopped = threading.Event()
         self._link: Link | None = None
         self._oldest_ms = 0  # the arrival of the first command that is not committed; 0: none
 
     def lag(self) -> tuple[int, int]:
-        """Return the milliseconds and bytes by which the target is behind the received stream."""
-        link, oldest_ms = self._link, self._oldest_ms
+        """Return the milliseconds and bytes by which the target is behind the source."""
+        link = self._link
         if link is None:
             return 0, 0
-        behind = max(0, link.received - max(link.acknowledged, link.offset))
-        return link.now_ms() - oldest_ms if oldest_ms else 0, behind
+        behind = max(0, link.received - max(link.committed, link.offset))
+        times_ms = link.spool.oldest_ms, self._oldest_ms, link.unconfirmed_since_ms()
+        return max([link.now_ms() - each for each in times_ms if each], default=0), behind
 
     def stop(self) -> None:
         """Make `run` return soon."""
@@ -81,21 +85,28 @@ class Follower:
             link.synchronize("", NO_OFFSET)
             self._receive_snapshot(link, file)
 
-    def run(self, is_repeat: bool) -> None:
-        """Follow the shard until `stop` is called.
+    def open(self, is_repeat: bool) -> None:
+        """Take the shard's positions, before any wait for the source: they fence this process.
 
         `is_repeat`: the target holds an unfinished import. It may then have keys of this shard
         without a position, because the partitions end an import one by one.
+        """
+        self._batches.open(is_repeat)
+
+    def run(self) -> None:
+        """Follow the shard, after `open`, until `stop` is called.
 
         Raises:
-            BackupError, Refused: the import cannot continue, or has ended.
+            ToolError, Refused: the import cannot continue, or has ended.
         """
-        self._may_have_keys = is_repeat
-        try:
+        with closing(self):
             self._follow_repeatedly()
-        finally:
-            if self._batches.is_open and not self._may_have_keys:
-                self._batches.withdraw()
+
+    def close(self) -> None:
+        """Leave the target as it was if nothing has been written, and disconnect from it."""
+        self._deployment.close()  # replies may be outstanding
+        with closing(self._deployment):
+            self._batches.withdraw()
 
     def _follow_repeatedly(self) -> None:
         problem = ""
@@ -107,9 +118,9 @@ class Follower:
                 problem = str(error)
                 if is_new and not self._stopped.is_set():
                     self._event("disconnected", f"{problem}; trying again")
-                if self._batches.is_open:
-                    self._deployment.close()  # replies may be outstanding
-                    self._batches.check_open()
+                self.phase = CONNECTING
+                self._deployment.close()  # replies may be outstanding
+                self._batches.check_open()
             except Refused as refusal:
                 if not is_position_error(refusal):
                     raise
@@ -136,13 +147,7 @@ class Follower:
         """Synchronize, and apply the stream for as long as the connection lasts."""
         batches = self._batches
         with closing(self._connect()) as link:
-            if self._may_have_keys and not batches.is_open and not self._deployment.positions():
-                # It has ended while this process waited for the source. Clients may have switched.
-                raise ImportEnded(self._deployment.state(0).outcome)
-            positions = batches.open(is_resumed=self._may_have_keys)
-            self._may_have_keys |= any(
-                [each.writer not in ("", batches.writer) for each in positions]
-            )
+            positions = batches.open()
             first = min(positions, key=lambda each: each.offset)
             if first.offset == NO_OFFSET:
                 first = Position(self._request, "")
@@ -163,13 +168,15 @@ class Follower:
                 return
             batches.replication_id, batches.offset = link.replication_id, link.offset
             batches.flush()
-            link.acknowledged = link.offset
+            link.committed = link.offset
             self._apply_stream(link)
 
     def _begin(self, phase: str) -> None:
         self.phase, self.phase_bytes = phase, 0
 
     def _progressed(self, size: int) -> None:
+        if self._stopped.is_set() and self.phase == CHECKING:
+            raise ServerUnavailable("the import is stopping")  # in time to withdraw
         self.phase_bytes += size
 
     def _receive_snapshot(self, link: Link, file: IO[bytes]) -> None:
@@ -192,11 +199,11 @@ class Follower:
         with tempfile.TemporaryFile() as file:
             self._receive_snapshot(link, file)
             self._begin(LOADING)
-            if self._may_have_keys:
+            if batches.may_have_keys:
                 batches.start_over()
                 if all(batches.slots):  # in a cluster, the other masters' functions are there too
                     self._deployment.router.call(b"FUNCTION", b"FLUSH")
-            self._may_have_keys = True
+            batches.may_have_keys = True
             rdb = RdbFile(file, f"the snapshot of {self._name}", Unsupported())
             write_keys(batches, rdb.records(self._progressed))
         write_libraries(batches, rdb.libraries)
@@ -210,18 +217,19 @@ class Follower:
         self.commands = 0
         while not self._stopped.is_set():
             chunks = link.spool.take(4 * ROUND_BYTES, IDLE_SECONDS)
-            self._oldest_ms = chunks[0][0] if chunks else 0
+            if not translator.is_in_transaction:
+                self._oldest_ms = chunks[0][0] if chunks else 0
             for time_ms, data in chunks:
                 self._apply(stream, translator, unsupported, time_ms, data)
             if translator.is_in_transaction:
                 continue
             if chunks:
                 batches.flush()
-                link.acknowledged = batches.offset
+                link.committed = batches.offset
             elif not batches.check_open():
                 return
             if link.received - batches.offset < ROUND_BYTES:
-                self._oldest_ms = link.now_ms() if link.received > batches.offset else 0
+                self._oldest_ms = 0
                 self._stopped.wait(ROUND_SECONDS)
 
     def _apply(

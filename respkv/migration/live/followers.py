@@ -3,11 +3,14 @@
 import math
 import threading
 import time
-from contextlib import closing
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Final
 
 from respkv.admin.formatting import megabytes
+from respkv.migration.errors import MigrationError
 from respkv.migration.live.follower import CONNECTING, FOLLOWING, PHASES, Follower, Report
 from respkv.migration.server import Server, Shard, slot_ranges
 from respkv.migration.target.batches import resharded
@@ -15,6 +18,15 @@ from respkv.migration.target.deployment import Deployment, Request
 
 STATUS_SECONDS: Final = 1.0
 STOP_SECONDS: Final = 1.0  # a follower that waits for the target longer ends with the process
+WRITES_SECONDS: Final = 0.25  # between the checks for writes of clients
+_AFTER_CLIENT_WRITE: Final = (
+    "The cut-over fails if the two sides differ: point that client at the source, empty the target "
+    "with FLUSHALL, and import again with --refuse-writes"
+)
+_MIN_REPLICAS: Final = (
+    "warning: {}:{} counts this import towards min-replicas-to-write, so it accepts writes with "
+    "one real replica less"
+)
 
 
 def checked_shards(server: Server, deployment: Deployment, request: Request) -> list[Shard]:
@@ -24,6 +36,11 @@ def checked_shards(server: Server, deployment: Deployment, request: Request) -> 
         MigrationError: the target has other data.
     """
     shards, positions = server.shards(), deployment.positions()
+    if (info := server.info(shards[0].address, "server")).get("respkv_version"):
+        raise MigrationError(
+            f"the source {server.name} is respkv {info['respkv_version']}, which does not serve "
+            "PSYNC: add --scan, or use respkv export --follow"
+        )
     known = {each.replication_id for of_shard in positions.values() for each in of_shard}
     infos = [server.info(shard.address, "replication") for shard in shards]
     # After a failover, the same data has another address.
@@ -49,6 +66,7 @@ class Followers:
         self, server: Server, deployment: Deployment, request: Request, report: Report
     ) -> None:
         self._report = report
+        self._stopped = threading.Event()
         self._failures: SimpleQueue[BaseException] = SimpleQueue()
         self._followers: list[Follower] = []
         self._threads: list[threading.Thread] = []
@@ -56,19 +74,34 @@ class Followers:
         self._reported = CONNECTING, 0  # the phase, and its commands or bytes
         # Checked twice: a refused import must not disturb a cut-over, and one may end meanwhile.
         checked_shards(server, deployment, request)
-        self._is_repeat = deployment.resume()
-        for shard in checked_shards(server, deployment, request):
-            own = Deployment(deployment.seed, math.inf)
-            self._followers.append(Follower(server, shard, own, request, report))
-            arguments = self._followers[-1], own
-            self._threads.append(threading.Thread(target=self._run, args=arguments, daemon=True))
-        for thread in self._threads:
-            thread.start()
+        is_repeat = deployment.resume()
+        with ExitStack() as opened:
+            for shard in checked_shards(server, deployment, request):
+                if "min_slaves_good_slaves" in server.info(shard.address, "replication"):
+                    report("warning", _MIN_REPLICAS.format(*shard.address), {})
+                own = Deployment(deployment.seed, math.inf, deployment.refuses_writes)
+                follower = opened.enter_context(
+                    closing(Follower(server, shard, own, request, report))
+                )
+                follower.open(is_repeat)
+                self._followers.append(follower)
+            watcher = partial(self._report_client_writes, Deployment(deployment.seed, math.inf))
+            opened.pop_all()
+        for work in (*[each.run for each in self._followers], watcher):
+            self._threads.append(threading.Thread(target=self._run, args=[work], daemon=True))
+            self._threads[-1].start()
 
-    def _run(self, follower: Follower, deployment: Deployment) -> None:
+    def _report_client_writes(self, deployment: Deployment) -> None:
+        reported = ""
+        with closing(deployment):
+            while not self._stopped.wait(STATUS_SECONDS if reported else WRITES_SECONDS):
+                if (written := deployment.client_writes()) not in ("", reported):
+                    reported = written
+                    self._report("warning", f"warning: {written}. {_AFTER_CLIENT_WRITE}", {})
+
+    def _run(self, work: Callable[[], None]) -> None:
         try:
-            with closing(deployment):
-                follower.run(self._is_repeat)
+            work()
         except BaseException as error:
             self._failures.put(error)
 
@@ -84,6 +117,7 @@ class Followers:
 
     def close(self) -> None:
         """Stop the followers. The import stays open, and can be continued."""
+        self._stopped.set()
         for follower in self._followers:
             follower.stop()
         for thread in self._threads:

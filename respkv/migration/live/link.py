@@ -7,16 +7,19 @@ from contextlib import suppress
 from typing import IO, Final
 
 from respkv.backup.times import now_ms
+from respkv.cluster.info_parser import parse_info
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import Progress
 from respkv.migration.live.spool import Spool, no_space
 from respkv.migration.server import Server, time_ms_of
 from respkv.remote.client import Refused, pack_command
-from respkv.remote.router import Address
+from respkv.remote.slot_map import Address
 
 CHUNK_BYTES: Final = 256 << 10
 LINE_BYTES_MAX: Final = 4_096
 ACK_SECONDS: Final = 0.1
+PROBE_SECONDS: Final = 0.5
+UNCONFIRMED_MS_MAX: Final = 3_000  # beyond this, a source that does not answer counts as lag
 SILENT_SECONDS_MAX: Final = 60  # as repl-timeout; a master sends PING every 10 s
 BATCHING_SECONDS: Final = 0.002  # after a short read: else each write of the source costs a call
 
@@ -36,9 +39,11 @@ class Link:
         self.replication_id = ""
         self.offset = 0
         self.received = 0  # the offset up to which the stream is spooled
-        self.acknowledged = 0  # set by the caller: the offset that the target has committed
+        self.committed = 0  # set by the caller: the offset that the target has committed
         self.spool = Spool()
         self._server = server
+        self._address = address
+        self._confirmed_ms = 0  # all that the source had written by then is spooled
         self._name = "{}:{}".format(*address)
         self._clock_ahead_ms = 0
         self._buffer = b""
@@ -73,7 +78,7 @@ class Link:
         word, *rest = line.split(" ")
         if word == "+CONTINUE":
             self.replication_id, self.offset = (rest or [replication_id])[0], offset
-            self.acknowledged = offset
+            self.committed = offset
             return True
         if word == "+FULLRESYNC" and len(rest) == 2 and rest[1].isdigit():
             self.replication_id, self.offset = rest[0], int(rest[1])
@@ -108,9 +113,35 @@ class Link:
             raise no_space(error) from None
 
     def start_stream(self) -> None:
-        """Spool the stream from now on, and acknowledge `acknowledged`."""
-        self.received = self.offset
+        """Spool the stream from now on."""
+        self.received, self._confirmed_ms = self.offset, self.now_ms()
         self._receiver.start()
+        threading.Thread(target=self._probe, daemon=True).start()
+
+    def unconfirmed_since_ms(self) -> int:
+        """Return since when the source may have writes that have not arrived; 0 if it has none."""
+        return self._confirmed_ms if self.now_ms() - self._confirmed_ms > UNCONFIRMED_MS_MAX else 0
+
+    def _probe(self) -> None:
+        """Poll the source's offset: a stream that is stuck looks like one that is idle."""
+        asked_ms, offset = self._confirmed_ms, self.offset
+        server = self._server
+        while not self._is_closed:
+            with (
+                suppress(MigrationError),
+                server.connect(self._address) as client,
+                server.explaining(),
+            ):
+                while not self._is_closed:
+                    time_ms = self.now_ms()
+                    info = parse_info(client.pipeline([(b"INFO",)])[0].decode(errors="replace"))
+                    if self.received >= offset and info.get("master_link_status") != "down":
+                        self._confirmed_ms = asked_ms
+                        asked_ms, offset = time_ms, int(info.get("master_repl_offset", 0))
+                    if "shutdown_in_milliseconds" in info and self.received >= offset:
+                        self.interrupt()  # it would wait for an acknowledgement
+                    time.sleep(PROBE_SECONDS)
+            time.sleep(PROBE_SECONDS)
 
     def interrupt(self) -> None:
         """Make every wait for the source fail; any thread may call this."""
@@ -132,7 +163,8 @@ class Link:
                     self.spool.put(self.now_ms(), data)
                     self.received += len(data)
                 if time.monotonic() - acknowledged_at >= ACK_SECONDS:
-                    self._send(b"REPLCONF", b"ACK", self.acknowledged)
+                    # With the true offset, WAIT would count this process, and FAILOVER promote it.
+                    self._send(b"REPLCONF", b"ACK", 0)
                     acknowledged_at = time.monotonic()
                 if len(data) < LINE_BYTES_MAX and type(self._socket) is socket.socket:
                     time.sleep(BATCHING_SECONDS)  # not with TLS, which returns single records

@@ -2,14 +2,14 @@
 
 import re
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info_value
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.server import Server, Shard
-from respkv.remote.router import Address
+from respkv.remote.slot_map import Address
 
 LEASE_MS: Final = 10_000
 RENEWAL_SECONDS: Final = 2.0
@@ -35,8 +35,13 @@ def pause_writes(server: Server, shards: list[Shard], duration_ms: int) -> None:
 
 
 @contextmanager
-def paused_writes(server: Server, shards: list[Shard]) -> Iterator[None]:
-    """Keep writes paused by renewing a short pause. If the body fails, they resume at once."""
+def paused_writes(
+    server: Server, shards: list[Shard], is_final: Callable[[], bool]
+) -> Iterator[None]:
+    """Keep writes paused by renewing a short pause. If the body fails, they resume at once.
+
+    They do not if `is_final` returns True: the pause then belongs to a cut-over that has succeeded.
+    """
     for shard in shards:
         _check_sentinel(server, shard.address)
     ended = threading.Event()
@@ -56,7 +61,7 @@ def paused_writes(server: Server, shards: list[Shard]) -> Iterator[None]:
             ended.set()
             renewer.join()
     except BaseException:
-        for shard in shards:
+        for shard in () if is_final() else shards:
             with suppress(MigrationError):
                 server.call(shard.address, "CLIENT", "UNPAUSE")
         raise

@@ -35,6 +35,7 @@ class Spool:
         self._segments: deque[_Segment] = deque()
         self._changed = threading.Condition()
         self._chunks = 0
+        self.oldest_ms = 0  # no chunk in the queue has arrived before this; 0: it is empty
         self._failure: MigrationError | None = None
 
     def put(self, time_ms: int, data: bytes) -> None:
@@ -55,6 +56,7 @@ class Spool:
                 self._chunks = 0  # the file's buffer is unusable
                 raise no_space(error) from None
             self._chunks += 1
+            self.oldest_ms = self.oldest_ms or time_ms
             self._changed.notify()
 
     def fail(self, error: MigrationError) -> None:
@@ -79,6 +81,7 @@ class Spool:
                 if first.read >= SEGMENT_BYTES:
                     self._segments.popleft().file.close()
                 self._chunks -= 1
+                self.oldest_ms = time_ms if self._chunks else 0
                 bytes_max -= size
         return chunks
 

@@ -5,30 +5,23 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from respkv.keyspace.positions.imports import EVICTED, FAILED
+from respkv.keyspace.positions.imports import EVICTED, FAILED, REOPENED
 from respkv.keyspace.slots import slot_of
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import ImportEnded, MigrationError, shown
 from respkv.migration.server import slot_ranges
-from respkv.migration.target.deployment import COMMAND, NO_OFFSET, Deployment, Position, Request
+from respkv.migration.target.deployment import (
+    COMMAND,
+    NO_OFFSET,
+    Deployment,
+    Position,
+    Request,
+    is_position_error,
+)
 from respkv.remote import capacity
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.pipeline import Pipeline
 
 ROUND_BYTES: Final = 256 << 10  # of all partitions; a node applies that much in about 20 ms
-
-
-class ImportEnded(MigrationError):
-    """Another command has closed the import. `outcome` is empty if the target was flushed."""
-
-    def __init__(self, outcome: bytes) -> None:
-        cause = outcome.decode(errors="replace") or "cancelled by a flush of the target"
-        super().__init__(f"the import was {cause}")
-        self.outcome = outcome
-
-
-def is_position_error(refusal: Refused) -> bool:
-    """Return whether a partition has refused a request because its position differs."""
-    return str(refusal).startswith("POSITION")
 
 
 class _Batch:
@@ -55,6 +48,7 @@ class Batches:
         self.request = request
         self.slots = slots
         self.is_open = False  # this writer has stored its positions
+        self.may_have_keys = False  # the target, of this shard
         self.size = 0  # of the commands that are not sent yet
         self.offset = NO_OFFSET
         self.stream_db = 0
@@ -83,15 +77,26 @@ class Batches:
         """
         self.deployment.close()  # replies may be outstanding
         self._pipeline, self.size = Pipeline(self.deployment.router), 0
+        self.may_have_keys |= is_resumed
         positions = [self._take_over(at, batch, is_resumed) for at, batch in self._batches.items()]
         self.is_open = True
         return positions
 
     def withdraw(self) -> None:
-        """Undo `open`, unless another process has taken over; nothing may have been written."""
+        """Undo `open`, unless keys may have been written, or another process has taken over."""
         for batch in self._batches.values():
+            if self.may_have_keys or not batch.stored:
+                continue
             with suppress(Refused):
                 self._call(batch, b"SEEK", batch.stored, b"")
+
+    def finish(self) -> None:
+        """Commit all commands and close the import, of which this must be the only writer."""
+        self.flush()
+        self.check_open()
+        self.deployment.finish(
+            lambda at, state: state.positions == {self._shard: self._batches[at].stored}
+        )
 
     def check_open(self) -> bool:
         """Return whether the partitions are where this writer has left them.
@@ -104,7 +109,7 @@ class Batches:
     def _stored(self, partition: int, is_resumed: bool = False) -> bytes:
         state = self.deployment.state(partition)
         stored = state.positions.get(self._shard, b"")
-        if (self.is_open and not stored) or (is_resumed and state.outcome):
+        if (self.is_open and not stored) or (is_resumed and state.outcome not in (b"", REOPENED)):
             raise ImportEnded(state.outcome)
         if self.is_open and Position.decode(stored).writer != self.writer:
             raise MigrationError("another respkv import has taken over")
@@ -123,13 +128,14 @@ class Batches:
                 previous, request=self.request, writer=self.writer, serial=self._serial
             )
             try:
-                self._call(batch, b"SEEK", old, position.encode())
+                self.deployment.take_position(partition, self._shard, old, position.encode())
             except Refused as refusal:
                 if not is_position_error(refusal):
                     raise
             else:
                 batch.stored, batch.offset = position.encode(), position.offset
                 batch.db, batch.commands = 0, []
+                self.may_have_keys |= previous.writer not in ("", self.writer)
                 return previous
 
     def forget_offsets(self) -> None:

@@ -2,15 +2,17 @@
 
 import json
 from bisect import bisect_right
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from respkv.cluster.view import first_slot
-from respkv.keyspace.positions.imports import Imports
+from respkv.keyspace.positions.imports import REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS
-from respkv.migration.errors import MigrationError
+from respkv.migration.errors import ImportEnded, MigrationError, shown
 from respkv.remote.capacity import count_keys
 from respkv.remote.client import Refused
+from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router, routing_keys
 from respkv.remote.target import Target
 
@@ -53,16 +55,22 @@ class Position:
         return Position(Request(*request), *(fields[:2] if damage else fields))
 
 
+def is_position_error(refusal: Refused) -> bool:
+    """Return whether a partition has refused a request because its position differs."""
+    return code_of(refusal) == "POSITION"
+
+
 class Deployment:
     """A respkv of any mode, for one thread. Methods raise like `Router.retrying`."""
 
-    def __init__(self, seed: Target, timeout: float) -> None:
+    def __init__(self, seed: Target, timeout: float, refuses_writes: bool = False) -> None:
+        self.refuses_writes = refuses_writes  # of clients, once an import is open
         self.seed = seed
         self.router = Router(seed, timeout)
         try:
             status = json.loads(self.router.call(b"RESPKV.BACKUP", b"STATUS"))
         except Refused as refusal:
-            if "unknown command" not in str(refusal):
+            if not is_unknown_command(refusal):
                 raise
             raise MigrationError(
                 f"the target {seed.host}:{seed.port} is not respkv 0.3.0 or later: name one with "
@@ -74,6 +82,22 @@ class Deployment:
         firsts = [first_slot(each, status["partitions"]) for each in range(status["partitions"])]
         self.partition_of_slot = [bisect_right(firsts, slot) - 1 for slot in range(SLOTS)]
         self.routing_keys = routing_keys(status["partitions"])
+        self.has_fencing = True  # semantics 6: OPEN, CLOSE, WRITTEN and DEADLINE
+        try:
+            self._call(0, b"WRITTEN")
+        except Refused as refusal:
+            if code_of(refusal) != "ERR":
+                raise
+            self.has_fencing = False
+        if refuses_writes and not self.has_fencing:
+            raise MigrationError(
+                "--refuse-writes needs respkv 0.4.0 on all nodes of the target: complete its "
+                "upgrade, or omit the option"
+            )
+
+    def _call(self, partition: int, subcommand: bytes, *words: bytes) -> Any:
+        key = self.routing_keys[partition]
+        return self.router.call(COMMAND, subcommand, key, *words, key=key)
 
     def close(self) -> None:
         """Close all connections."""
@@ -81,9 +105,40 @@ class Deployment:
 
     def state(self, partition: int) -> Imports:
         """Return what a partition has committed."""
-        key, imports = self.routing_keys[partition], Imports()
-        imports.load(self.router.call(COMMAND, b"STATE", key, key=key))
+        imports = Imports()
+        imports.load(self._call(partition, b"STATE"))
         return imports
+
+    def is_finished(self) -> bool:
+        """Return whether the last import has succeeded in all partitions."""
+        return all(self.state(at).outcome == FINISHED for at in range(len(self.routing_keys)))
+
+    def client_writes(self) -> str:
+        """Describe what clients have changed during the open import; empty if nothing."""
+        partitions = range(len(self.routing_keys) if self.has_fencing else 0)
+        found = [self._call(partition, b"WRITTEN") for partition in partitions]
+        if not (count := sum([writes for writes, _ in found])):
+            return ""
+        key = max(found)[1]
+        example = f", such as to the key {shown(key)}" * bool(key)
+        return f"a client has written to the target during the import (writes: {count:,}{example})"
+
+    def take_position(self, partition: int, shard: bytes, old: bytes, new: bytes) -> None:
+        """Replace a position by that of a new writer."""
+        if not self.has_fencing:
+            self._call(partition, b"SEEK", shard, old, new)
+            return
+        try:
+            self._call(
+                partition, b"OPEN", shard, old, new, REFUSE if self.refuses_writes else REPORT
+            )
+        except Refused as refusal:
+            if code_of(refusal) != "NOTEMPTY":
+                raise
+            raise MigrationError(
+                "the target is not empty any more: a client or another tool has written to it. "
+                "Import into a new deployment"
+            ) from None
 
     def partitions_of(self, slots: bytes) -> list[int]:
         """Return the partitions that hold the keys of a shard."""
@@ -110,9 +165,10 @@ class Deployment:
         begun = self.open_request()
         if begun is None:
             if keys := count_keys(self.router):
+                used = ", and clients may use its finished import" * self.is_finished()
                 raise MigrationError(
-                    f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Import into "
-                    "a new deployment, or empty this one with FLUSHALL"
+                    f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}{used}. "
+                    "Import into a new deployment, or empty this one with FLUSHALL"
                 )
         elif (begun.is_live, begun.only_db) != (request.is_live, request.only_db) or not (
             is_same_source or begun.origin == request.origin
@@ -149,21 +205,55 @@ class Deployment:
         """Return whether an import is unfinished, and undo an `end` that has closed part of it."""
         if not self.positions():
             return False
-        for partition, key in enumerate(self.routing_keys):
-            if self.state(partition).outcome:
-                self.router.call(COMMAND, b"END", key, b"", key=key)
+        for partition in range(len(self.routing_keys)):
+            if (state := self.state(partition)).outcome and self.positions():
+                self._close(partition, REOPENED, state.dump_positions())
         # If a position is still there, an `end` in progress has yet to check the outcomes.
         return bool(self.positions())
 
-    def end(self, outcome: bytes) -> None:
-        """Close the import, so that keys expire again.
+    def finish(self, is_complete: Callable[[int, Imports], bool]) -> None:
+        """Close the import in each partition, in a state that `is_complete` has accepted.
 
         Raises:
-            MigrationError: another process has resumed the import meanwhile.
+            MigrationError: another process has ended, resumed or damaged the import meanwhile.
         """
-        for key in self.routing_keys:
-            self.router.call(COMMAND, b"END", key, outcome, key=key)
-        if any([self.state(each).outcome != outcome for each in range(len(self.routing_keys))]):
+        changed = MigrationError(
+            "another respkv import has started meanwhile, or the target has evicted keys: stop "
+            "that import or raise maxmemory, and run this command again"
+        )
+        for partition in range(len(self.routing_keys)):
+            while (state := self.state(partition)).outcome != FINISHED:
+                if not state.is_open():
+                    raise ImportEnded(state.outcome)
+                if not is_complete(partition, state):
+                    raise changed
+                if self._close(partition, FINISHED, state.dump_positions()):
+                    break
+        if not self.is_finished():
+            raise changed
+
+    def abort(self) -> None:
+        """Close the import wherever it is open.
+
+        Raises:
+            MigrationError: another process has finished or resumed the import meanwhile.
+        """
+        for partition in range(len(self.routing_keys)):
+            self._close(partition, ABORTED, b"")
+        if self.is_finished():
+            raise ImportEnded(FINISHED)
+        if self.positions():
             raise MigrationError(
                 "another respkv import has started meanwhile: stop it, and run this command again"
             )
+
+    def _close(self, partition: int, outcome: bytes, state: bytes) -> bool:
+        """Return whether the partition was still in that state, and has the outcome now."""
+        words = (b"CLOSE", outcome, state) if self.has_fencing else (b"END", outcome)
+        try:
+            self._call(partition, *words)
+        except Refused as refusal:
+            if not is_position_error(refusal):
+                raise
+            return False
+        return True

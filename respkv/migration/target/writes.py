@@ -1,6 +1,6 @@
 """Puts the keys of a snapshot and the commands of a stream into batches."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Final
 
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
@@ -14,10 +14,8 @@ from respkv.migration.target.translation import GEO_STORES, Translator, Write
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.large_values import (
     PIECE_BYTES,
-    Command,
-    adding_command,
-    building_commands,
     temporary_key,
+    writing_commands,
 )
 from respkv.wire.run import Argv
 
@@ -49,7 +47,9 @@ def write_keys(
                 if batches.size >= ROUND_BYTES:
                     batches.send()
                 continue
-            for command in _commands(key, value, deadline_ms, size, replaces):
+            if replaces:
+                add(db, key, pack_command((b"DEL", key)))
+            for command in writing_commands(key, value, deadline_ms, size <= SMALL_BYTES, _payload):
                 add(db, key, pack_command(command))
                 if batches.size >= ROUND_BYTES:
                     batches.send()
@@ -60,19 +60,8 @@ def write_keys(
         raise
 
 
-def _commands(
-    key: bytes, value: Neutral, deadline_ms: int, size: int, replaces: bool
-) -> Iterator[Command]:
-    if replaces:
-        yield b"DEL", key
-    if size <= SMALL_BYTES and type(value[1]) is list:
-        yield adding_command(key, value)
-    elif size <= SMALL_BYTES:
-        yield b"RESTORE", key, 0, seal(dump_value(value, REDIS_8_8), REDIS_8_8)
-    else:
-        yield from building_commands(key, value)
-    if deadline_ms:
-        yield b"PEXPIREAT", key, deadline_ms
+def _payload(value: Neutral) -> bytes:
+    return seal(dump_value(value, REDIS_8_8), REDIS_8_8)
 
 
 def write_libraries(batches: Batches, codes: list[bytes]) -> None:
@@ -101,6 +90,7 @@ def write_command(batches: Batches, translator: Translator, writes: list[Write],
 
 
 def _run_function(batches: Batches, argv: Argv) -> None:
+    batches.check_open()  # no position fences this command
     try:
         batches.deployment.router.call(*argv)
     except Refused as refusal:

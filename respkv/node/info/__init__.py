@@ -120,7 +120,7 @@ def _persistence(node: Node) -> Fields:
         **dict.fromkeys(_COPY_ON_WRITE, 0),
         "respkv_snapshot_log_bytes": snapshots.due_at_bytes(),
         **node.backups.info_fields(),
-        "respkv_importing": int(any([each.keyspace.imports.positions for each in node.replicas()])),
+        "respkv_importing": int(any([each.keyspace.imports.is_open() for each in node.replicas()])),
         **loading,
     }
 

@@ -264,8 +264,10 @@ class Transaction:
 
 
 def checked(handler: Handler, principal: Principal, keyspace: Keyspace) -> Handler:
-    """Return the handler, wrapped in `Principal.refusal` if the ACL has changed or the feed is on."""
-    if principal.version >= keyspace.users.version and not keyspace.has_feed:
+    """Return the handler, wrapped in `Principal.refusal` if that may refuse anything."""
+    if principal.version >= keyspace.users.version and not (
+        keyspace.has_feed or keyspace.watches_writes
+    ):
         return handler
     if isinstance(handler, Transaction):
         handler.principal = principal

@@ -31,7 +31,7 @@ class Expirer:
         not sorted, so the leader finds them and names them.
         """
         keyspace = replica.keyspace
-        if self.sweep_serial > replica.proposals.done_serial or keyspace.imports.positions:
+        if self.sweep_serial > replica.proposals.done_serial or keyspace.imports.is_open():
             return
         deadline_ms = keyspace.next_deadline_ms()
         has_past_window = deadline_ms is not None and deadline_ms < now_ms
