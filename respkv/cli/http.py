@@ -14,6 +14,7 @@ from respkv.cli.connection_options import add_tls_options, password_file, passwo
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.cli.suggestions import parse_options
 from respkv.config import ConfigError
+from respkv.config.extras import install_command
 from respkv.config.secrets import read_secret
 from respkv.config.tokenizer import to_bytes
 from respkv.http.credentials import Credentials
@@ -23,7 +24,6 @@ OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
 KEEP_ALIVE_SECONDS = 75  # above load balancers' idle timeouts, so that they close first
 PASSWORD_FILE_SECONDS = 1.0  # between two reads of the password file
 NOT_STARTED = 3  # uvicorn's exit status for a failed start
-INSTALL_HINT = "respkv http requires extra packages: pip install 'respkv[http]'"
 
 
 def http(arguments: list[str]) -> int:
@@ -70,7 +70,10 @@ def http(arguments: list[str]) -> int:
         from respkv.http.app import create_app
         from respkv.http.middleware.protocol import BoundedProtocol
     except ImportError as error:
-        print(f"{INSTALL_HINT} ({error})", file=sys.stderr)
+        print(
+            f"respkv http requires extra packages ({error}): {install_command('http')}",
+            file=sys.stderr,
+        )
         return 1
     system.allow_files(OPEN_FILES_LIMIT)
     is_protected = options.protected_mode == "yes"

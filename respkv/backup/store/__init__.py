@@ -8,6 +8,7 @@ from respkv.backup.errors import BackupError
 from respkv.backup.store.directory import DirectoryStore
 from respkv.backup.store.interface import Store
 from respkv.backup.store.s3_settings import read_settings
+from respkv.config.extras import install_command
 
 
 def open_store(url: str) -> Store:
@@ -18,7 +19,7 @@ def open_store(url: str) -> Store:
     """
     if url.startswith("s3://"):
         if find_spec("obstore") is None:
-            raise BackupError("s3:// URLs require an extra package: pip install 'respkv[s3]'")
+            raise BackupError(f"s3:// URLs require an extra package: {install_command('s3')}")
         from respkv.backup.store.s3 import S3Store
 
         return S3Store(read_settings(url, os.environ))
