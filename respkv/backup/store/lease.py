@@ -51,6 +51,8 @@ class Lease:
         self._etag = found.etag if found else None
         if (holder := self._write()) is not None:
             raise Busy(self._bucket.url, holder)
+        if not found:
+            self.renew()  # the first write with If-Match
         for header, etag in (("If-None-Match", None), ("If-Match", f'"{self._token}"')):
             if written := self._bucket.put_if(LOCK, self._record(), etag):
                 self._etag = written
@@ -105,10 +107,15 @@ class Lease:
         """Replace the known version of the lease object; if it is another's now, return the holder."""
         for _ in range(CONFLICTS_MAX):
             began, record = time.monotonic(), b"" if is_release else self._record()
-            if written := self._bucket.put_if(LOCK, record, self._etag, is_cleanup=is_release):
+            etag = self._etag
+            if written := self._bucket.put_if(LOCK, record, etag, is_cleanup=is_release):
                 self._etag, self._fresh_until = written, began + FRESH_SECONDS
                 return None
             found = self._bucket.get(LOCK, is_cleanup=is_release)
+            if found and found.etag == etag:  # the condition held: try the ETag's other form
+                if self._renewer.ident is None:  # `acquire` has yet to test the chosen form
+                    self._bucket.strips_quotes = not self._bucket.strips_quotes
+                continue
             if not found or self._token.encode() not in found.data:
                 return _holder(found) if found and found.data else ""
             self._etag = found.etag  # written by another thread, or by an attempt without a reply

@@ -20,7 +20,7 @@ from respkv.backup.store.s3_failures import (
     classify,
     timed_out,
 )
-from respkv.backup.store.s3_settings import S3Settings
+from respkv.backup.store.s3_settings import PADDING, S3Settings
 
 FIRST_CONTACT_SECONDS: Final = 5  # the timeout until the store has answered once
 FIRST_RETRY_SECONDS: Final = 1  # how long requests are retried until then
@@ -65,14 +65,17 @@ class Bucket:
 
     def __init__(self, settings: S3Settings) -> None:
         self.url = settings.url
+        self.strips_quotes = False  # of the ETag in If-Match; the lease finds out what works
         self._settings = settings
-        self._clients: dict[int, obstore.store.S3Store] = {}  # by timeout
+        self._clients: dict[tuple[int, bool], obstore.store.S3Store] = {}
+        self._sends_checksums = False  # only on demand, because some stores reject them
         self._has_contact = False
         self._final_error = ""
         self._retrying: set[int] = set()  # threads
         self._mutex = threading.Lock()
-        for name in [name for name, value in os.environ.items() if not value]:
-            if name.startswith("AWS_"):
+        for name in [name for name in os.environ if name.startswith("AWS_")]:
+            os.environ[name] = os.environ[name].strip(PADDING)
+            if not os.environ[name]:
                 del os.environ[name]  # obstore would use the empty value
 
     def get(self, name: str, is_cleanup: bool = False) -> Stored | None:
@@ -104,6 +107,8 @@ class Bucket:
         Return None if the condition does not hold. The cause may be an earlier attempt of this very
         call, whose reply was lost.
         """
+        if etag is not None and self.strips_quotes:
+            etag = etag.strip('"')
         mode = "create" if etag is None else {"e_tag": etag}
         try:
             written = self._request(
@@ -144,9 +149,12 @@ class Bucket:
         return client.put(name, data, mode=mode, use_multipart=False)["e_tag"]
 
     def _client(self, silence_seconds: int = SILENCE_SECONDS) -> obstore.store.S3Store:
-        if silence_seconds not in self._clients:
+        variant = silence_seconds, self._sends_checksums
+        if variant not in self._clients:
             settings = self._settings
             config: Any = {"conditional_put": "etag"}
+            if self._sends_checksums:
+                config["checksum_algorithm"] = "SHA256"
             if settings.endpoint:
                 config["endpoint"] = settings.endpoint
             options: Any = {
@@ -156,14 +164,14 @@ class Bucket:
             }
             if settings.ca_bundle:
                 options["root_certificate"] = settings.ca_bundle
-            self._clients[silence_seconds] = obstore.store.S3Store(
+            self._clients[variant] = obstore.store.S3Store(
                 settings.bucket,
                 prefix=settings.prefix or None,
                 config=config,
                 client_options=options,
                 retry_config={"max_retries": 0},
             )
-        return self._clients[silence_seconds]
+        return self._clients[variant]
 
     def _request(
         self,
@@ -182,12 +190,16 @@ class Bucket:
         while not self._final_error:
             if guard is not None:
                 guard()
+            had_checksum = self._sends_checksums
             outcome = self._attempt(call, is_cleanup)
             if not isinstance(outcome, Failure):
                 self._answered()
                 return outcome
             message = f"{failed}: {outcome.cause}; {outcome.advice}"
-            if outcome.kind is Kind.PERMANENT:
+            if outcome.kind is Kind.NEEDS_CHECKSUM and not had_checksum:
+                self._sends_checksums = True
+                continue
+            if outcome.kind in (Kind.PERMANENT, Kind.NEEDS_CHECKSUM):
                 raise BackupError(message)
             if outcome.kind is not Kind.TRANSIENT:
                 self._answered()

@@ -27,6 +27,7 @@ class Kind(Enum):
 
     MISSING = auto()  # the bucket exists, and the object does not
     CONFLICT = auto()  # the condition of a write does not hold
+    NEEDS_CHECKSUM = auto()  # as a bucket with Object Lock does
     TRANSIENT = auto()
     PERMANENT = auto()
 
@@ -81,6 +82,9 @@ def _of_reply(status: int, code: str, message: str, settings: S3Settings) -> Fai
     elif status == 507 or re.search(r"(?i)quota|storage ?full|insufficient ?(storage|capa)", reply):
         cause = f"{server} is full ({reply})"
         advice = "raise the quota or free some space, for example with respkv backup prune"
+    elif status == 400 and re.search(r"(?i)content-?md5|x-amz-checksum", reply):
+        kind, cause = Kind.NEEDS_CHECKSUM, f"{server} requires another checksum ({reply})"
+        advice = "use a bucket without Object Lock, or a store that accepts SHA-256 checksums"
     elif code in _WRONG_KEYS:
         cause = f"{server} rejects the credentials ({code})"
         advice = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"

@@ -3,6 +3,7 @@
 A rejected URL or value is never repeated in a message, because it may hold a secret.
 """
 
+import codecs
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from typing import Final
 
 from respkv.backup.errors import BackupError
 
+PADDING: Final = " \t\r\n\ufeff"  # what an editor leaves around a value that comes from a file
 _KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 _SECRETS: Final = ("AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 _ENDPOINTS: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")  # by precedence
@@ -53,6 +55,7 @@ def read_settings(url: str, variables: Mapping[str, str]) -> S3Settings:
         BackupError: the URL or a variable is invalid, or there are no credentials.
     """
     bucket, prefix = _split_url(url)
+    variables = {name: value.strip(PADDING) for name, value in variables.items()}
     for name in (*_KEYS, "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION"):
         if not re.fullmatch(r"[ -~]*", variables.get(name, "")):
             raise BackupError(f"{name} has a line break or a non-ASCII character: correct it")
@@ -96,7 +99,7 @@ def _ca_bundle(variables: Mapping[str, str]) -> bytes:
         return b""
     try:
         with open(path, "rb") as file:
-            bundle = file.read()
+            bundle = file.read().replace(codecs.BOM_UTF8, b"")
     except OSError as error:
         problem = error.strerror
     else:

@@ -89,6 +89,41 @@ def test_a_store_that_ignores_a_condition_is_named(s3, header):
     assert s3.objects == {"writer.lock": b""}
 
 
+def demand_a_checksum(request):
+    message = "Content-MD5 or x-amz-checksum- is required with Object Lock"
+    has_checksum = "x-amz-checksum-sha256" in request.headers
+    return not has_checksum and request.refuse(400, "InvalidRequest", message)
+
+
+def demand_unquoted_etags(request):
+    if etag := request.headers["If-Match"]:
+        request.headers.replace_header("If-Match", f'"{etag}"')
+
+
+@pytest.mark.parametrize("demand", [demand_a_checksum, demand_unquoted_etags])
+def test_writers_adapt_to_the_store_and_release_their_lock(s3, demand):
+    s3.fault = demand
+    for data in (b"1", b"2"):
+        store = open_store(URL)
+        with store.lock():
+            store.put("head", data)
+        assert s3.objects == {"writer.lock": b"", "head": data}
+
+
+def test_a_store_that_rejects_every_etag_is_named_by_the_first_writer(s3):
+    s3.fault = lambda put: put.headers["If-Match"] and put.refuse(412, "PreconditionFailed")
+    with pytest.raises(BackupError, match="rejects conditional writes"), open_store(URL).lock():
+        pass
+
+
+def test_credentials_may_come_from_a_file_that_an_editor_saved(s3, monkeypatch):
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "\ufeffname\r\n")
+    logins = []
+    s3.fault = lambda request: logins.append(request.headers["Authorization"])
+    open_store(URL).put("head", b"1")
+    assert "Credential=name/" in logins[0]
+
+
 def test_a_conditional_write_whose_reply_was_lost_counts_as_done(s3):
     seen = set()
 
@@ -158,7 +193,7 @@ def test_a_refusal_is_explained_without_the_secret(s3, status, code, expected):
         ("s3://bucket/a/../b", {}, "prefix"),
         (URL, {"AWS_ENDPOINT_URL": f"http://id:{SECRET}@127.0.0.1"}, "takes no credentials"),
         (URL, {"AWS_ENDPOINT_URL": "127.0.0.1:9000"}, "must be https://"),
-        (URL, {"AWS_SECRET_ACCESS_KEY": f"{SECRET}\n"}, "line break"),
+        (URL, {"AWS_SECRET_ACCESS_KEY": f"{SECRET}\nmore"}, "line break"),
         (URL, {"AWS_SECRET_ACCESS_KEY": ""}, "AWS_SECRET_ACCESS_KEY is not set"),
         (URL, {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}, "set AWS_ACCESS_KEY_ID"),
     ],
