@@ -2,7 +2,9 @@
 
 import pytest
 
-from tests.backup.tools import create, fail, logged_writes, run, succeed
+import respkv
+from respkv.wire.run import encode_command
+from tests.backup.tools import create, fail, logged_writes, restore_into, run, succeed
 
 pytestmark = pytest.mark.system
 
@@ -45,3 +47,29 @@ def test_a_missing_object_is_named_and_stops_a_prune(source, target, url):
         assert "log-0000000001 is missing" in fail("backup", *arguments)
     assert "--generation 1" in fail("restore", url, "--port", target.port)
     assert succeed("restore", url, "--generation", 1, "--port", target.port)["keys"] == 1
+
+
+def test_writes_are_listed_however_they_came_in(source, target, url, tmp_path):
+    target.run("SET restored 1", db=2)
+    create(tmp_path / "other", target)
+    restore_into(source, tmp_path / "other")
+    with respkv.connect(f"redis://127.0.0.1:{source.port}") as client:
+        client.incr("once")
+        client.pipeline(transaction=False).incr("piped-1").incr("piped-2").execute()
+        client.pipeline().incr("queued").execute()
+        client.eval("redis.call('INCR', KEYS[1])", 1, "scripted")
+    create(url, source)
+    listed = {(each["db"], key.encode()) for each in logged_writes(url) for key in each["keys"]}
+    assert listed == source.all_keys()
+    assert len(listed) == 6
+
+
+def test_a_write_in_an_imported_batch_can_be_undone(source, target, url):
+    batch = b"".join(encode_command(each.split()) for each in (b"SELECT 3", b"SET a 1", b"DEL a"))
+    source.call("RESPKV.IMPORT", "APPLY", "any", "origin", "", "1", batch)
+    source.call("RESPKV.IMPORT", "END", "any", "")
+    create(url, source)
+    stored, deleted = logged_writes(url, "--match", "a")
+    assert (stored["command"], deleted["command"], deleted["db"]) == ("SET", "DEL", 3)
+    restore_into(target, url, "--before", deleted["id"])
+    assert target.run("GET a", db=3) == [b"1"]

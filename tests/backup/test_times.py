@@ -29,6 +29,26 @@ def test_a_time_with_a_zone_is_exact_to_the_millisecond(text):
     assert reading == f"{text} is 2026-03-01T14:30:00.250Z (in the given time zone)"
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "2026-03-01 14:30:00 UTC", " 2026-03-01t14:30z\r\n", "2026-03-01 15:30:00 +0100",
+        "2026-03-01 15:30 UTC+01:00", "2026-03-01 14:30:00 +0000 UTC", "1772375400",
+        "@1772375400.000", "1772375400000", "1772375400000000", "Sun Mar  1 14:30:00 UTC 2026",
+        "Sun, 01 Mar 2026 14:30:00 GMT", "01 Mar 2026 14:30:00.000 utc", "Sun 2026-03-01 14:30:00 UTC",
+    ],
+)  # fmt: skip
+def test_times_are_read_as_people_and_programs_write_them(text):
+    assert format_time(parse_time(text)[0]) == "2026-03-01T14:30:00.000Z"
+
+
+@pytest.mark.parametrize(
+    ("text", "ago_ms"), [("Now", 0), ("now-1s", 1000), ("2 minutes ago", 120_000)]
+)
+def test_relative_times_may_be_words(text, ago_ms):
+    assert now_ms() <= parse_time(text)[0] + ago_ms <= now_ms()
+
+
 def test_a_time_without_a_zone_is_local():
     try:
         with pytest.MonkeyPatch.context() as patch:

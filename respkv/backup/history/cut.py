@@ -145,7 +145,7 @@ def replay(history: History, partition: PartitionHistory, cut: Cut) -> Keyspace:
             if before is None and entry.time_ms > last_ms and not cut.has_every_write:
                 break
             if before is not None and entry.index == before.entry:
-                apply_entry(keyspace, entry_before(entry, before.position))
+                apply_entry(keyspace, entry_before(entry, before.position, before.step))
                 break
             apply_entry(keyspace, entry)
             while keyspace.free_some(FREED_AT_ONCE):

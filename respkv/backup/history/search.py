@@ -7,10 +7,10 @@ from typing import Final
 
 from respkv.backup.history.flushes import each_flush_once
 from respkv.backup.history.source import History, PartitionHistory
-from respkv.backup.history.writes import FLUSHES, Write, writes_in
+from respkv.backup.history.writes import FLUSHES, IMPORT, POPULATE, Write, writes_in
 from respkv.commands.common.glob import Matcher
 
-_CHANGE_ANY_KEY: Final = (*FLUSHES, b"SWAPDB")
+_CHANGE_ANY_KEY: Final = (*FLUSHES, b"SWAPDB", IMPORT, POPULATE)
 
 
 @dataclass
@@ -24,7 +24,8 @@ class Query:
 
     def accepts(self, write: Write) -> bool:
         """Return whether a write has a wanted command and may have changed a wanted key."""
-        if self.commands and write.name not in self.commands:
+        names = (IMPORT, *FLUSHES) if write.name == IMPORT else (write.name,)  # a source's flush
+        if self.commands and self.commands.isdisjoint(names):
             return False
         if self.key_matches is None or write.name in _CHANGE_ANY_KEY:
             return True

@@ -32,6 +32,11 @@ _SHOWN_AS: Final = {
     b"RESPKV.LIBRARIES": b"FUNCTION",
     b"RESPKV.CONFIGURE": b"CONFIG",
 }
+IMPORT: Final = b"RESPKV.IMPORT"
+POPULATE: Final = b"RESPKV.POPULATE"
+_RESTORE: Final = b"RESPKV.RESTORE"
+_LOGGED_SCRIPT: Final = b"RESPKV.EVAL"  # older semantics log a script instead of its effects
+_BATCH_AT: Final = 6  # the first argument of APPLY that holds commands
 _SUBCOMMANDS: Final = {
     b"ACL": {PUT: b"SETUSER", DROP: b"DELUSER", ALL: b"LOAD"},
     b"FUNCTION": {PUT: b"LOAD", DROP: b"DELETE", ALL: b"FLUSH|RESTORE"},
@@ -40,14 +45,20 @@ _SUBCOMMANDS: Final = {
 
 
 class WriteId(NamedTuple):
-    """A command's partition, the index of its entry, and its position in the entry, from 0."""
+    """A command's partition, the index of its entry, and its position in the entry, from 0.
+
+    In a batch of an import or a restore, `step` is the number of commands before it.
+    """
 
     partition: int
     entry: int
     position: int
+    step: int = 0
 
     def __str__(self) -> str:
-        return f"{self.partition}-{self.entry}-{self.position}"
+        return f"{self.partition}-{self.entry}-{self.position}" + (
+            f"-{self.step}" if self.step else ""
+        )
 
 
 def parse_id(text: str) -> WriteId:
@@ -56,7 +67,7 @@ def parse_id(text: str) -> WriteId:
     Raises:
         ValueError: the text is no ID.
     """
-    if not re.fullmatch(r"\d{1,5}-\d{1,19}-\d{1,10}", text):
+    if not re.fullmatch(r"\d{1,5}-\d{1,19}-\d{1,10}(-\d{1,10})?", text):
         raise ValueError(f"'{text}' is not the ID of a write; respkv backup log prints them")
     return WriteId(*map(int, text.split("-")))
 
@@ -76,6 +87,8 @@ class Write(NamedTuple):
         """Return the keys that the command names."""
         if self.name == b"RESPKV.EVICT":
             return self.argv[2::2]
+        if self.name == IMPORT:
+            return []  # its key only routes it
         with suppress(CommandError):
             return keys_of(resolve_logged(self.argv), self.argv)
         return []
@@ -123,10 +136,6 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
             user = argv[1]
         else:
             write_id = WriteId(partition.number, entry.index, position)
-            command, subcommand = lookup(name), b""
-            if command is not None and command.subcommands and len(argv) > 1:
-                subcommand = argv[1].upper()
-                command = command.subcommands.get(subcommand)
             if name in _SHOWN_AS:
                 if partition.number == 0:  # the others only copy its changes
                     name = _SHOWN_AS[name]
@@ -135,21 +144,63 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                     )
             elif name == b"RESPKV.EVICT":
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
-            elif command is not None and command.flags & (WRITE | INTERNAL) == WRITE:
-                yield Write(time_ms, write_id, db, user, name, argv, subcommand)
+            elif name in (POPULATE, _LOGGED_SCRIPT):
+                yield Write(time_ms, write_id, db, user, name, argv)
+            elif name in (IMPORT, _RESTORE):
+                yield from _writes_of_tool(Write(time_ms, write_id, db, user, name, argv))
+            else:
+                yield from _if_write(Write(time_ms, write_id, db, user, name, argv))
 
 
-def entry_before(entry: Entry, position: int) -> Entry:
-    """Return an entry without the command at `position` and all later ones.
+def _if_write(call: Write) -> Iterator[Write]:
+    command = lookup(call.name)
+    if command is not None and command.subcommands and len(call.argv) > 1:
+        call = call._replace(subcommand=call.argv[1].upper())
+        command = command.subcommands.get(call.subcommand)
+    if command is not None and command.flags & (WRITE | INTERNAL) == WRITE:
+        yield call
+
+
+def _writes_of_tool(call: Write) -> Iterator[Write]:
+    """Yield the writes in a call of RESPKV.IMPORT or RESPKV.RESTORE, which may be malformed."""
+    argv, subcommand = call.argv, b"".join(call.argv[1:2]).upper()
+    db = _database(argv[5:6])
+    if subcommand == b"APPLY":
+        db = db if call.name == _RESTORE else 0
+        for step, inner in enumerate(_batch_of(argv)):
+            name = inner[0].upper()
+            db = _database(inner[1:]) if name == b"SELECT" else db
+            write_id = call.id._replace(step=step)
+            yield from _if_write(call._replace(id=write_id, db=db, name=name, argv=inner))
+    elif subcommand == b"CLEAR":
+        yield call._replace(db=db, subcommand=subcommand)
+    elif subcommand == b"DEADLINE":
+        yield call._replace(name=b"PEXPIREAT", argv=[b"PEXPIREAT", *argv[2:]])
+
+
+def _database(words: Argv) -> int:
+    return int(words[0]) if words and re.fullmatch(rb"\d{1,9}", words[0]) else 0
+
+
+def _batch_of(argv: Argv) -> list[Argv]:
+    batch = b"".join(argv[_BATCH_AT:])
+    return [call for calls, _ in RequestParser(len(batch)).feed(batch) for call in calls if call]
+
+
+def entry_before(entry: Entry, position: int, step: int = 0) -> Entry:
+    """Return an entry without the command at `position` and `step`, and all later ones.
 
     If that command is in a transaction or a script, all of that is omitted.
     """
     commands, end = commands_in(entry), 0
     is_in_transaction = False
     for number, argv in enumerate(commands[:position], 1):
-        name = argv[0].upper()
+        name = unwrapped(argv)[0].upper()
         is_in_transaction = name == b"MULTI" or (is_in_transaction and name != b"EXEC")
         if not is_in_transaction:
             end = number
     payload = b"".join(map(encode_command, commands[:end]))
+    if step:
+        batch = b"".join(map(encode_command, _batch_of(commands[position])[:step]))
+        payload += encode_command([*commands[position][:_BATCH_AT], batch])
     return Entry(entry.term, entry.index, entry.time_ms, payload, COMMANDS, entry.semantics)

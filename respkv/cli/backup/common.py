@@ -17,7 +17,7 @@ from respkv.remote.errors import ToolError
 from respkv.remote.target import Target
 
 URL_HELP: Final = "a directory, or s3://BUCKET/PREFIX"
-TIME_HELP: Final = "ISO 8601, local time if without a zone, or relative, such as -15m"
+TIME_HELP: Final = "ISO 8601 (local time if without a zone), Unix time, now, or relative: -15m"
 _TIME_OPTIONS: Final = ("--at", "--since", "--until")
 
 Parsed = TypeVar("Parsed")
@@ -142,6 +142,10 @@ def run_reporting_errors(
         return run(options)
     except (ToolError, Refused, Unreachable) as error:
         message = " ".join([_explain(error), *getattr(error, "__notes__", [])])
+    except BrokenPipeError:  # the output pipe was closed
+        raise
+    except OSError as error:
+        message = f"{error}. Check the permissions and the free space, also of TMPDIR."
     print(f"{program}: {message}", file=sys.stderr)
     if options.json:
         print(json.dumps({"error": message}))

@@ -10,7 +10,7 @@ from respkv.backup.history.stored import StoredHistories
 from respkv.backup.history.survivors import history_of_directories
 from respkv.backup.history.writes import parse_id
 from respkv.backup.store import open_store
-from respkv.backup.times import parse_time
+from respkv.backup.times import means_now, parse_time
 from respkv.cli.backup import common
 from respkv.cli.backup.common import option_type
 
@@ -42,11 +42,12 @@ def read_moment(
     options: argparse.Namespace, time_ms: int | None, resources: ExitStack
 ) -> tuple[History, Cut]:
     """Read and verify the source. `time_ms` is that of --at, or of the restore to be continued."""
+    is_now = bool(options.at) and means_now(options.at[0])  # no history reaches that far
     if options.from_dir:
         history = history_of_directories(options.from_dir, options.accept_loss, resources)
         if options.before:
             return history, cut_before(history, options.before)
-        if options.at and time_ms is not None:
+        if options.at and time_ms is not None and not is_now:
             return history, cut_at(history, time_ms)
         return history, cut_at_end(history)
     store = open_store(options.url)
@@ -56,6 +57,8 @@ def read_moment(
     stored = StoredHistories(store, catalog, resources)
     if options.before:
         return stored.before(options.before)
+    if time_ms is not None and is_now and all([each.end_ms < time_ms for each in catalog.heads]):
+        time_ms = None
     if time_ms is None or options.every_write:
         return stored.latest(options.every_write)
     return stored.at(time_ms)
