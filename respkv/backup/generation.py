@@ -130,7 +130,10 @@ def delete_generation(store: Store, number: int) -> None:
     marker = _marker_name(number)
     names = store.objects(folder_name(number))
     if marker not in names:
-        mark_incomplete(store, number)
+        try:
+            mark_incomplete(store, number)
+        except BackupError:  # a second prune may just have removed the folder
+            mark_incomplete(store, number)
     store.delete([name for name in names if name != marker])
     store.delete([marker])
 

@@ -184,7 +184,7 @@ def _dispatch(arguments: list[str]) -> int:
         return 2
     if command == "server":
         gc.disable()  # the server schedules its own collections, and loads faster this way
-    elif command in ("restore", "import", "export"):
+    elif command in ("backup", "restore", "import", "export"):
         _interrupt_on_termination()
     module, function = _ENTRY_POINTS[command].split(":")
     run = getattr(import_module(f"respkv.cli.{module}"), function)

@@ -8,12 +8,13 @@ from contextlib import ExitStack
 from typing import Final
 
 from respkv.backup.errors import BackupError
+from respkv.backup.history.directory import ReadOnlyFileSystem, holds_data, node_directories
 from respkv.backup.history.survivors import history_of_directories
+from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
 from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked, FileSystem
-from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment, plan_salvage, salvage, verify_snapshots
 from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_rolled_back
@@ -65,17 +66,31 @@ def wal(arguments: list[str]) -> int:
             file=sys.stderr,
         )
         return 1
-    fs = RealFileSystem()
     try:
+        if os.path.isdir(path):
+            _require_node_directory(path, options.subcommand)
         if options.subcommand == "dump":
-            _dump(fs, path)
+            _dump(ReadOnlyFileSystem(), path)
             return 0
+        fs = OwnerPreservingFileSystem(path, "identity")
         return _salvage(fs, path, options.accept_loss)
     except BrokenPipeError:  # the output pipe was closed
         raise
+    except PermissionError as error:
+        print(f"respkv wal: {error}; run this as the server's user", file=sys.stderr)
+        return 1
     except (LogDamaged, UnknownFormat, DirectoryLocked, OSError, ValueError) as error:
         print(f"respkv wal: {error}", file=sys.stderr)
         return 1
+
+
+def _require_node_directory(path: str, subcommand: str) -> None:
+    """Raise ValueError for a directory whose log would pass as intact because it has none."""
+    if (nodes := node_directories(path)) != [path]:
+        commands = [f"\n  respkv wal {subcommand} {shlex.quote(each)}" for each in nodes]
+        raise ValueError(f"each process in {path} has its own log. Run:{''.join(commands)}")
+    if not (holds_data(path) or "identity" in os.listdir(path)):
+        raise ValueError(f"{path} holds no WAL; give the server's data directory (its --dir)")
 
 
 def _parser() -> argparse.ArgumentParser:

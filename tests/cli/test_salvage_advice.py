@@ -1,6 +1,7 @@
 """`respkv wal salvage` on directories that it cannot repair: what it advises works."""
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -74,3 +75,29 @@ def test_a_log_without_its_snapshot_is_not_intact_and_needs_a_backup(copy, capsy
     assert damage in output
     assert "respkv restore URL" in output
     assert "--from-dir" not in output
+
+
+def test_a_repair_keeps_owners_and_modes(copy):
+    owner = os.geteuid() or 4321
+    (copy / "lock").unlink()
+    for path in copy.glob("wal-*"):
+        path.write_bytes(path.read_bytes().replace(b"logged", b"broken"))
+    for path in (copy, *copy.iterdir()):
+        os.chown(path, owner, -1)
+    (copy / "identity").chmod(0o640)
+    assert wal(["salvage", str(copy)]) == 1
+    assert wal(["salvage", str(copy), "--accept-loss"]) == 0
+    assert {path.stat().st_uid for path in copy.iterdir()} == {owner}
+    assert (copy / "identity").stat().st_mode & 0o777 == 0o640
+
+
+def test_the_directory_of_several_processes_leads_to_their_logs(copy, tmp_path, capsys):
+    top = tmp_path / "top"
+    top.mkdir()
+    assert wal(["salvage", str(top)]) == 1
+    assert not os.listdir(top)
+    copy.rename(top / "process-1")
+    assert wal(["salvage", str(top)]) == 1
+    (salvage,) = advised(capsys.readouterr().err)
+    assert wal(salvage[1:]) == 0
+    assert "SET logged" in respkv("backup", "log", "--from-dir", str(top)).stdout

@@ -2,12 +2,12 @@
 
 import secrets
 import threading
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Final
 
 from respkv.backup.capture.nodes import Nodes
 from respkv.backup.capture.recorder import Discontinuity, Recorder, Retrier
-from respkv.backup.errors import BackupError
+from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
     delete_generation,
@@ -38,7 +38,11 @@ def create_backup(store: Store, seed: Target, timeout: float, is_temporary: bool
             previous = newest_head(store)
             nodes.ids = previous.deployment_ids if previous else []
             recorder = take_base(store, nodes, previous, Retrier(timeout, threading.Event()))
-            recorder.publish(is_following=False, is_temporary=is_temporary)
+            try:
+                recorder.publish(is_following=False, is_temporary=is_temporary)
+            except BaseException:
+                recorder.discard()
+                raise
             return recorder.head
 
 
@@ -49,7 +53,11 @@ def newest_head(store: Store) -> Head | None:
         BackupError: it cannot be read, so the deployment that it belongs to is unknown.
     """
     complete, _ = find_generations(store)
-    return read_head(store, complete[-1]) if complete else None
+    try:
+        return read_head(store, complete[-1]) if complete else None
+    except Damaged as damage:
+        damage.add_note("Move that generation's folder away, or use another URL.")
+        raise
 
 
 def take_base(store: Store, nodes: Nodes, previous: Head | None, retrier: Retrier) -> Recorder:
@@ -75,10 +83,9 @@ def take_base(store: Store, nodes: Nodes, previous: Head | None, retrier: Retrie
         except Discontinuity as discontinuity:
             problem = str(discontinuity)
         except BaseException:
-            recorder.release_base_hold()
-            with suppress(BackupError):
-                delete_generation(store, number)
+            recorder.discard()
             raise
         else:
             return recorder
+    recorder.discard()
     raise BackupError(f"the base could not be completed: {problem}; raise backup-keep-bytes")

@@ -10,6 +10,7 @@ from typing import Final
 
 from respkv.backup.capture.base import newest_head, take_base
 from respkv.backup.capture.nodes import Address, Nodes
+from respkv.backup.capture.presence import PresenceCheck
 from respkv.backup.capture.recorder import (
     Cancelled,
     ClockChanged,
@@ -19,8 +20,8 @@ from respkv.backup.capture.recorder import (
     RolledBack,
     Unavailable,
 )
-from respkv.backup.errors import Damaged
-from respkv.backup.generation import Head, refuse_data_directory
+from respkv.backup.errors import BackupError, Damaged
+from respkv.backup.generation import Head, check_objects_exist, refuse_data_directory
 from respkv.backup.retention import prune
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
@@ -32,6 +33,7 @@ PRUNE_SECONDS: Final = 60
 WARNING_ROUNDS: Final = 60  # between repeated warnings
 QUIET_ROUNDS: Final = 3  # incomplete rounds before a warning: a failover is normal
 LOG_BYTES_MIN: Final = 256 << 20  # less log than this is never a reason for a new base
+_NOT_STORED: Final = "the backup lacks the current state: run respkv backup create or follow"
 
 Report = Callable[[str, str], None]  # takes the kind of an event, and a message
 
@@ -51,16 +53,19 @@ def follow(
     """Keep the backup current until `stop` is set. Unavailable nodes are retried without limit.
 
     Raises:
-        BackupError, Refused, Unreachable: the store fails, or the first connection does.
+        BackupError, Refused, Unreachable: the store fails, the first connection does, or the
+            process is stopped while it has no generation to store the last writes in.
     """
     with closing(Nodes(seed, [])) as nodes:
         nodes.connect()
         refuse_data_directory(store)
-        with store.lock(), ThreadPoolExecutor(1) as thread:
+        with store.lock(), ThreadPoolExecutor(2) as threads:
+            follower = Follower(store, seed, nodes, options, threads, stop, report)
             try:
-                Follower(store, seed, nodes, options, thread, stop, report).run()
+                follower.run()
             finally:
                 stop.set()  # ends a base that is being taken
+                follower.discard_next()
 
 
 class Follower:
@@ -76,7 +81,7 @@ class Follower:
         seed: Target,
         nodes: Nodes,
         options: FollowOptions,
-        thread: ThreadPoolExecutor,
+        threads: ThreadPoolExecutor,
         stop: threading.Event,
         report: Report,
     ) -> None:
@@ -84,7 +89,8 @@ class Follower:
         self._seed = seed
         self._nodes = nodes
         self._options = options
-        self._thread = thread
+        self._threads = threads
+        self._presence = PresenceCheck(store, threads)
         self._stop = stop
         self._report = report
         self._newest = newest_head(store)
@@ -109,7 +115,7 @@ class Follower:
                 self._switch(self._next)
             self._prune()
             if self._next is None and self._needs_base():
-                self._next = self._thread.submit(self._take_base, self._nodes.addresses())
+                self._next = self._threads.submit(self._take_base, self._nodes.addresses())
             seconds = 0 if has_backlog else max(0, began + ROUND_SECONDS - time.monotonic())
             if self._next is None or self._current is not None:
                 self._stop.wait(seconds)
@@ -118,6 +124,13 @@ class Follower:
                     self._next.exception(seconds)
         self._finish()
 
+    def discard_next(self) -> None:
+        """Wait for the base that is being taken, and delete it. `stop` must be set."""
+        if self._next is not None and self._next.exception() is None:
+            recorder = self._next.result()
+            recorder.nodes = self._nodes
+            recorder.discard()
+
     def _continue(self) -> bool:
         """Extend the current generation; return whether entries are left for the next round."""
         recorder = self._current
@@ -125,9 +138,10 @@ class Follower:
             return False
         stored_ms = recorder.head.end_ms
         try:
+            self._presence.run(recorder.head)
             is_current = recorder.advance()
-        except Discontinuity as discontinuity:
-            self._end_generation(discontinuity, stored_ms)
+        except (Discontinuity, Damaged) as cause:
+            self._end_generation(cause, stored_ms)
             return False
         recorder.publish(True, self._gap_ms)
         if recorder.problem:
@@ -140,11 +154,14 @@ class Follower:
         self._incomplete_rounds = 0
         return not is_current
 
-    def _end_generation(self, cause: Discontinuity, stored_ms: int) -> None:
+    def _end_generation(self, cause: Discontinuity | Damaged, stored_ms: int) -> None:
         self._current, self._gap = None, str(cause)
         self._is_rolled_back = isinstance(cause, RolledBack)
         if isinstance(cause, ClockChanged):
             self._report("clock", f"{cause}: taking a new base")
+        elif isinstance(cause, Damaged):
+            self._gap_ms = now_ms()
+            self._report("gap", f"the backup is damaged: {cause}; taking a new base")
         else:
             self._gap_ms = now_ms()
             self._report("gap", f"gap after {format_time(stored_ms)}: {cause}; taking a new base")
@@ -206,16 +223,21 @@ class Follower:
         recorder = self._current
         if recorder is None:
             self._report("stopped", "stopped before a base was complete")
-            return
+            raise BackupError(_NOT_STORED)
+        missing = ""
         try:
-            with suppress(Unavailable):
-                recorder.catch_up(Retrier(LAST_ROUND_SECONDS, threading.Event()))
-        except Discontinuity as discontinuity:
-            self._report("stopped", f"stopped; the last writes are not stored: {discontinuity}")
-            return
+            self._presence.run(recorder.head)
+            recorder.catch_up(Retrier(LAST_ROUND_SECONDS, threading.Event()))
+        except Unavailable as error:
+            missing = f", but any later ones are missing: {error}"
+        except (Discontinuity, Damaged) as cause:
+            self._report("stopped", f"stopped; the last writes are not stored: {cause}")
+            raise BackupError(_NOT_STORED) from None
         recorder.publish(True, self._gap_ms)
+        check_objects_exist(self._store, recorder.head)
         self._report(
-            "stopped", f"stopped; all writes until {format_time(recorder.head.end_ms)} are stored"
+            "stopped",
+            f"stopped; all writes until {format_time(recorder.head.end_ms)} are stored{missing}",
         )
 
 

@@ -3,6 +3,7 @@
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
@@ -310,6 +311,7 @@ class Recorder:
         self._store_blocks()
         generation.write_head(self._store, self.head)
         if not self._is_published:  # before the hold moves on: the previous generation needs it
+            generation.check_objects_exist(self._store, self.head)
             generation.mark_complete(self._store, self.head.number)
         if is_following:
             self.nodes.broadcast(*self._hold("follow", 0))
@@ -318,6 +320,13 @@ class Recorder:
             self.release_base_hold()
         if not is_temporary:
             self.nodes.broadcast("STORED", self.head.end_ms, int(is_following), gap_ms)
+
+    def discard(self) -> None:
+        """Undo a base that will not be published, as far as the store allows."""
+        self.release_base_hold()
+        with suppress(BackupError):
+            if self.head.number in generation.find_generations(self._store)[1]:
+                generation.delete_generation(self._store, self.head.number)
 
     def release_base_hold(self) -> None:
         """Let the nodes drop the entries that they keep for this unpublished generation."""

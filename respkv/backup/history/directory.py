@@ -5,6 +5,7 @@ snapshot file. Each unbroken run of batches is a candidate log, and so is each s
 """
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
@@ -167,6 +168,21 @@ class DataDirectory:
             if segment.salt and _has_batch_header(file, segment.end):
                 self.torn.append(file.path)
         yield from logs.values()
+
+
+def node_directories(path: str) -> list[str]:
+    """Return the subdirectories with data if `path` is the --dir of `--processes`, or else itself."""
+    if not os.path.isdir(path) or holds_data(path):
+        return [path]
+    names = sorted([name for name in os.listdir(path) if re.fullmatch(r"process-\d+", name)])
+    return list(filter(holds_data, [os.path.join(path, name) for name in names])) or [path]
+
+
+def holds_data(directory: str) -> bool:
+    """Return whether a directory has a WAL segment or a snapshot."""
+    fs = ReadOnlyFileSystem()
+    has_snapshot = any([name.startswith(SNAPSHOT_PREFIX) for name in fs.names(directory)])
+    return has_snapshot or bool(segment_names(fs, directory))
 
 
 def describe_damage(damage: LogDamaged) -> str:

@@ -10,7 +10,12 @@ from contextlib import ExitStack
 
 from respkv.admin.formatting import number_ranges
 from respkv.backup.errors import BackupError
-from respkv.backup.history.directory import Candidate, DataDirectory, describe_damage
+from respkv.backup.history.directory import (
+    Candidate,
+    DataDirectory,
+    describe_damage,
+    node_directories,
+)
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.log_range import LogRange, start_of
 from respkv.backup.progress import progress_bar
@@ -28,8 +33,9 @@ def history_of_directories(paths: list[str], accepts_loss: bool, resources: Exit
         BackupError: they cannot be read, belong to different deployments, or are damaged and
             `accepts_loss` is False.
     """
-    unique = list({os.path.realpath(path): path for path in paths}.values())
     try:
+        paths = [each for path in paths for each in node_directories(path)]
+        unique = list({os.path.realpath(path): path for path in paths}.values())
         with progress_bar("reading", len(unique), " directories") as bar:
             directories = [DataDirectory(path, resources) for path in unique]
             candidates: defaultdict[int, list[Candidate]] = defaultdict(list)

@@ -6,8 +6,8 @@ from contextlib import contextmanager, suppress
 
 from respkv.backup.errors import BackupError, Busy
 from respkv.backup.store.interface import LOCK, writer_name
+from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.log.files import replace_file
-from respkv.log.filesystem import RealFileSystem
 from respkv.log.spares import is_disk_full
 from respkv.system import system
 
@@ -17,7 +17,9 @@ class DirectoryStore:
 
     def __init__(self, path: str) -> None:
         self.url = path.rstrip("/") or "/"
-        self._fs = RealFileSystem()
+        self._fs = OwnerPreservingFileSystem(self.url, LOCK)
+        self._lock_path = os.path.join(self.url, LOCK)
+        self._lock_fd: int | None = None
 
     def get(self, name: str) -> bytes | None:
         """Return a file's contents, or None."""
@@ -30,33 +32,36 @@ class DirectoryStore:
         """Write a file under a temporary name, sync it, and rename it."""
         path = os.path.join(self.url, name)
         with _explained("write", path):
+            self._check_lock()
             folder, file_name = os.path.split(path)
             self._make_directory(folder)
             try:
                 replace_file(self._fs, folder, file_name, data)
-            except OSError:
+            except BaseException:
                 self._fs.remove(path + ".new")
                 raise
+            self._check_lock()
 
     def delete(self, names: list[str]) -> None:
         """Delete files durably, and the folders that become empty."""
         with _explained("delete from", self.url):
+            self._check_lock()
             for name in names:
                 self._fs.remove(os.path.join(self.url, name))
             for folder in {os.path.dirname(name) for name in names}:
                 path = os.path.join(self.url, folder)
                 with suppress(FileNotFoundError):
                     self._fs.sync_directory(path)
-                    if folder and not os.listdir(path):
+                if folder:
+                    with suppress(OSError):  # it is not empty, or another process was faster
                         os.rmdir(path)
 
     def folders(self) -> list[str]:
-        """Return the subdirectories that hold a finished file."""
+        """Return the subdirectories that hold a finished file, or cannot be read."""
         return [
             folder
             for folder in self._list("")
-            if os.path.isdir(os.path.join(self.url, folder))
-            and any(not name.endswith(".new") for name in self._list(folder))
+            if os.path.isdir(os.path.join(self.url, folder)) and self._may_hold_objects(folder)
         ]
 
     def objects(self, folder: str) -> list[str]:
@@ -68,16 +73,37 @@ class DirectoryStore:
         """Create the directory and lock a file in it; the lock ends with the process."""
         with _explained("write to", self.url):
             self._make_directory(self.url)
-            fd = system.open(os.path.join(self.url, LOCK), os.O_RDWR | os.O_CREAT)
+            self._fs.touch(self._lock_path)
+            fd = system.open(self._lock_path, os.O_RDWR)
         try:
             with _explained("write to", self.url):
                 if not system.try_lock(fd):
                     raise Busy(self.url, system.read_at(fd, 256, 0).decode(errors="replace"))
                 os.ftruncate(fd, 0)
                 system.write_at(fd, writer_name().encode(), 0)
+            self._lock_fd = fd
             yield
         finally:
+            if self._lock_fd == fd:
+                self._lock_fd = None
             os.close(fd)
+
+    def _check_lock(self) -> None:
+        """Raise if the path no longer leads to the directory that this process has locked."""
+        with suppress(FileNotFoundError):
+            fd = self._lock_fd
+            if fd is None or os.path.samestat(os.fstat(fd), os.stat(self._lock_path)):
+                return
+        raise BackupError(
+            f"{self.url} or its {LOCK} was removed, replaced or unmounted, so this process has "
+            "stopped writing: check the directory, and run the command again"
+        )
+
+    def _may_hold_objects(self, folder: str) -> bool:
+        try:
+            return any(not name.endswith(".new") for name in self._list(folder))
+        except BackupError:  # such as lost+found; only a caller that needs the folder fails
+            return True
 
     def _list(self, folder: str) -> list[str]:
         path = os.path.join(self.url, folder)

@@ -19,6 +19,7 @@ from respkv.backup.store import open_store
 from respkv.backup.times import format_duration, format_time, now_ms, parse_duration
 from respkv.cli.backup import common, log
 from respkv.cli.backup.common import option_type, show
+from respkv.system import system
 
 
 def backup(arguments: list[str]) -> int:
@@ -118,6 +119,8 @@ def _follow(options: argparse.Namespace) -> int:
 
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, handle_signal)
+    if system.sighup and signal.getsignal(system.sighup) != signal.SIG_IGN:  # as under nohup
+        signal.signal(system.sighup, handle_signal)
     settings = FollowOptions(options.base_every, options.keep, options.timeout)
     follow(open_store(options.url), options.target, settings, stop, report)
     return 0

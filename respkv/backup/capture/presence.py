@@ -1,0 +1,56 @@
+"""Checks that the generation that `follow` extends is still in the store."""
+
+import time
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from dataclasses import replace
+from typing import Final
+
+from respkv.backup.errors import BackupError, Damaged
+from respkv.backup.generation import Head, check_objects_exist, folder_name, read_head, write_head
+from respkv.backup.store.interface import Store
+
+OBJECTS_PER_SECOND: Final = 1000  # that are listed on average: one request to S3
+WAIT_SECONDS: Final = 0.2  # a longer listing goes on beside the rounds
+
+
+class PresenceCheck:
+    """Reads the head in every round, and lists the objects as often as their number allows."""
+
+    def __init__(self, store: Store, threads: ThreadPoolExecutor) -> None:
+        self._store = store
+        self._threads = threads
+        self._number = 0  # of the generation that was checked last
+        self._listing: Future[None] | None = None
+        self._lists_at = 0.0
+
+    def run(self, head: Head) -> None:
+        """Check a published head. The first check of a generation waits for its listing.
+
+        Raises:
+            Damaged: an object is missing.
+            BackupError: another backup has taken its place, or the store fails.
+        """
+        if not self._is_stored(head) or head.number != self._number:
+            self._number, self._listing, self._lists_at = head.number, None, 0.0
+            check_objects_exist(self._store, head)
+        elif self._listing is None and time.monotonic() >= self._lists_at:
+            count = head.log_objects + sum(head.snapshot_parts)
+            self._lists_at = time.monotonic() + count / OBJECTS_PER_SECOND
+            self._listing = self._threads.submit(check_objects_exist, self._store, replace(head))
+            wait([self._listing], WAIT_SECONDS)
+        if self._listing is not None and self._listing.done():
+            listing, self._listing = self._listing, None
+            listing.result()
+
+    def _is_stored(self, head: Head) -> bool:
+        try:
+            stored = read_head(self._store, head.number)
+        except Damaged:
+            if self._store.objects(folder_name(head.number)):
+                write_head(self._store, head)  # without it, the rest could not even be pruned
+            return False
+        if (stored.backup_id, stored.created_ms) != (head.backup_id, head.created_ms):
+            raise BackupError(
+                f"{self._store.url} was overwritten with another backup: use another URL"
+            )
+        return stored.log_objects == head.log_objects
