@@ -1,0 +1,1 @@
+"""Pairs of tools at once, under kills and signals: every exit status 0 must be true."""
