@@ -17,8 +17,7 @@ from respkv.remote.refusals import (
     is_cluster_disabled,
     is_transient,
 )
-from respkv.remote.slot_map import Address as Address
-from respkv.remote.slot_map import SlotMap, parse_members
+from respkv.remote.slot_map import Address, SlotMap, parse_members
 from respkv.remote.target import Target
 
 SOCKET_SECONDS: Final = 10.0
