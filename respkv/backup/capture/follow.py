@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from respkv.backup.capture.base import newest_head, take_base
-from respkv.backup.capture.nodes import Address, Nodes
+from respkv.backup.capture.nodes import Nodes
 from respkv.backup.capture.presence import PresenceCheck
 from respkv.backup.capture.recorder import (
     Cancelled,
@@ -25,6 +25,7 @@ from respkv.backup.generation import Head, check_objects_exist, refuse_data_dire
 from respkv.backup.retention import prune
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
+from respkv.remote.slot_map import Address
 from respkv.remote.target import Target
 
 ROUND_SECONDS: Final = 1.0
