@@ -138,7 +138,7 @@ class DevHttp:
             )
         elif self._port:
             with open(self._log, "wb") as log:
-                self._process = subprocess.Popen(
+                self._process = system.start_child(
                     self._command,
                     stdin=subprocess.PIPE,
                     stdout=log,

@@ -12,9 +12,10 @@ from respkv.log.files import NOTHING_STAGED, DirectoryLocked, File
 from respkv.system import system
 
 # How long to wait for a locked directory. If the owner is alive, wait briefly, as it may just have
-# been killed. If it has exited, wait longer, until its orphaned child processes notice and exit.
+# been killed. If it has exited, wait longer, until its orphaned child processes are gone: even
+# a killed one must finish its disk write, and get the CPU time to free its memory.
 KILLED_SECONDS: Final = 1.0
-LEFT_BEHIND_SECONDS: Final = 10.0
+LEFT_BEHIND_SECONDS: Final = 60.0
 
 
 class RealFile:

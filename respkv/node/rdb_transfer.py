@@ -11,6 +11,7 @@ from typing import IO, Final
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
 from respkv.own_modules import run_module
+from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
@@ -50,7 +51,7 @@ async def _succeeds(start: Callable[[Callable[[bool], None]], None]) -> bool:
 async def _convert(session: Connection, file: IO[bytes]) -> None:
     arguments = str(os.getpid()), str(session.node.config["dir"]), session.rdb_content
     command = [*run_module("respkv.node.rdb_child"), *arguments]
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file) as process:
+    with system.start_child(command, stdin=subprocess.DEVNULL, stdout=file) as process:
         try:
             status = await asyncio.to_thread(process.wait)
         finally:

@@ -1,17 +1,20 @@
 """Linux, the platform for production."""
 
 import ctypes
+import fcntl
 import locale
 import os
 import resource
 import signal
+import subprocess
 import sys
 import time
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from respkv.system import cgroup
 from respkv.system.portable import IDLE_NICENESS
@@ -41,6 +44,26 @@ class Linux(Posix):
         if ctypes.CDLL(None).statfs(os.fsencode(path), status):
             return False
         return int.from_bytes(status.raw[:4], sys.byteorder) not in _COPY_ON_WRITE
+
+    def start_child(self, command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+        # The kernel sends SIGKILL when our end of this pipe closes. `exit_with_parent` would miss
+        # a child that stalls while Python starts, and `preexec_fn` would need a slow fork.
+        theirs, ours = os.pipe()
+        options["pass_fds"] = [*options.get("pass_fds", ()), theirs]
+        try:
+            child = subprocess.Popen(command, **options)
+        except BaseException:
+            os.close(ours)
+            raise
+        else:
+            weakref.finalize(child, os.close, ours)
+            with suppress(OSError):  # a sandbox may refuse it
+                fcntl.fcntl(theirs, fcntl.F_SETOWN, child.pid)
+                fcntl.fcntl(theirs, fcntl.F_SETSIG, signal.SIGKILL)
+                fcntl.fcntl(theirs, fcntl.F_SETFL, os.O_ASYNC)
+            return child
+        finally:
+            os.close(theirs)
 
     def exit_with_parent(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)

@@ -3,10 +3,11 @@
 import locale
 import os
 import signal
+import subprocess
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -91,6 +92,10 @@ class System(ABC):
     def has_parent(self, process_id: int) -> bool:
         """Return whether this process's parent, `process_id`, is still running."""
         return self.is_alive(process_id)
+
+    def start_child(self, command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+        """Like `Popen`. If supported, the child is killed when this process exits."""
+        return subprocess.Popen(command, **options)
 
     def exit_with_parent(self) -> None:
         """Have this process killed when its parent exits, if supported."""

@@ -91,7 +91,7 @@ class HttpProcess:
 
     def _start(self) -> "subprocess.Popen[bytes]":
         self._sent, self._input_bytes = self._credentials(), 0
-        return subprocess.Popen(
+        return system.start_child(
             [*run_module("respkv"), "http", *self._arguments],
             stdin=subprocess.PIPE,
             env={  # not as arguments, which every local user can read

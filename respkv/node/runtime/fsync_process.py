@@ -18,6 +18,7 @@ from respkv.errors import LogFailed
 from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.log.files import File
 from respkv.node.runtime.fsync import Fail, OnSynced, Syncer
+from respkv.system import system
 
 _REQUEST = struct.Struct("<QQ")  # LSN, file offset of the staged blocks that follow, if any
 _FD = struct.Struct("@i")
@@ -38,6 +39,7 @@ class SyncHelper(Syncer):
         if self.process_id == 0:
             parent.close()
             try:
+                system.exit_with_parent()
                 _serve(child, datasync)
             finally:
                 os._exit(0)

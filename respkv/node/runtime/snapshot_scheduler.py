@@ -359,7 +359,7 @@ class SnapshotScheduler:
         tunables = ":".join(filter(None, [HUGE_PAGES, os.environ.get("GLIBC_TUNABLES")]))
         # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
         # loop used on Windows cannot start processes.
-        return subprocess.Popen(
+        return system.start_child(
             command,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -1,5 +1,10 @@
 """Stored data stays readable, whatever the options of the next start are."""
 
+import contextlib
+import os
+import select
+import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -10,6 +15,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
@@ -54,3 +60,30 @@ def test_a_write_to_an_out_of_range_database_stays_refused_on_replay(tmp_path: P
     server.options = ("--databases", "16")
     with server:
         assert redis.Redis(port=server.port, db=5).dbsize() == 0
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux kills the children")
+def test_killed_server_restarts_although_its_children_were_frozen(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path) as server, contextlib.ExitStack() as cleanup:
+        client = redis.Redis(port=server.port)
+        client.set("k", "v")
+        pid = client.info("server")["process_id"]
+        listing = Path(f"/proc/{pid}/task/{pid}/children")
+        client.bgsave()
+        wait_until(lambda: len(listing.read_text().split()) == 2)  # for fsync and the snapshot
+        client.ping()  # the server has finished starting the process
+        for child in listing.read_text().split():
+            handle = os.pidfd_open(int(child))
+            cleanup.callback(assert_exits, handle)
+            signal.pidfd_send_signal(handle, signal.SIGSTOP)
+        server.kill()
+        server.start()
+        assert server.ask(b"EXISTS k") == b":1\r\n"
+
+
+def assert_exits(pidfd: int) -> None:
+    has_exited = select.select([pidfd], [], [], 10)[0]
+    if not has_exited:
+        signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+    os.close(pidfd)
+    assert has_exited
