@@ -11,8 +11,9 @@ from contextlib import closing
 from respkv.admin.feed import NOW, OLDEST, Cursor, StreamStatus
 from respkv.admin.formatting import megabytes
 from respkv.cli.backup import common
+from respkv.keyspace.types.feed import DEFAULT_KEEP
 from respkv.migration.errors import MigrationError, shown
-from respkv.migration.feed.client import DEFAULT_KEEP, POLL_SECONDS, FeedClient
+from respkv.migration.feed.client import POLL_SECONDS, FeedClient
 
 
 def feed(arguments: list[str]) -> int:

@@ -138,7 +138,7 @@ async def handle_error(request: Request, error: Exception) -> Response:
         where = ".".join(map(str, first["loc"]))
         return Problem(400, f"{where}: {first['msg']}").response()
     if isinstance(error, ResponseError):
-        return refused(error).response()
+        return response_to(refused(error), request.scope)
     raise error
 
 

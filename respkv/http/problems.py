@@ -87,7 +87,16 @@ def response_to(problem: Problem, scope: Scope) -> Response:
         problem.headers["WWW-Authenticate"] = (
             BEARER_CHALLENGE if is_script else 'Basic realm="respkv", charset="UTF-8"'
         )
+    if problem.status == 503 and _is_feed_subscriber(scope):
+        # An EventSource gives up after any status but 200, and reconnects if the stream ends.
+        body = f": {json.dumps(problem.detail)}\nretry: 1000\n\n"
+        return Response(body, headers={"Cache-Control": "no-store"}, media_type="text/event-stream")
     return problem.response()
+
+
+def _is_feed_subscriber(scope: Scope) -> bool:
+    path = scope["path"].removeprefix(scope.get("root_path", ""))
+    return path == "/feed" and b"text/event-stream" in dict(scope["headers"]).get(b"accept", b"")
 
 
 async def refuse(problem: Problem, scope: Scope, receive: Receive, send: Send) -> None:

@@ -9,6 +9,9 @@ limit. Only the leader's memory counts: followers apply whatever it has logged.
 A cluster node also has replicas of partitions that other nodes lead. Each leader evicts its share
 of the excess and relies on the other leaders for theirs. Evictions in flight count as done
 (`ExpectedEvictions`); otherwise every turn would evict again until they are applied.
+
+A change feed with the default retention never causes an eviction or a refusal. It is trimmed to the
+memory that the data leaves, but keeps a minimum above the limit: a cache is always full.
 """
 
 from collections.abc import Callable
@@ -16,10 +19,12 @@ from operator import itemgetter
 from typing import Final
 
 from respkv.clock import Clock, Rng
+from respkv.commands.streams.feed import is_trimmed_for_memory
 from respkv.keyspace.eviction import choose_victims, has_victims
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import pack_some
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
+from respkv.replica.core.base import internal_command
 from respkv.replica.replica import Replica
 
 EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a few milliseconds
@@ -27,6 +32,7 @@ EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_
 EXCESS_BYTES: Final = 4 << 20
 OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for this long
 LIMIT_BYTES_PER_UNPACKED: Final = 128 << 10  # leaves small unpacked values 1 to 8 % of the limit
+FEED_SHARE_MIN: Final = 16  # the change feed may always use limit / 16
 
 NO_EVICTION: Final = "noeviction"
 
@@ -71,6 +77,7 @@ class MemoryGuard:
         self._clock = clock
         self._evicting_bytes: dict[int, int] = {}  # logged here and not applied, by partition
         self._expected: dict[int, ExpectedEvictions] = {}  # by leader
+        self._trimmed_at: dict[int, tuple[int, int]] = {}  # (events added, limit) by partition
 
     def used_bytes(self) -> int:
         """Return the estimated memory use of the data and of commands not yet applied."""
@@ -94,6 +101,8 @@ class MemoryGuard:
         earlier_surplus, self.unpacked_surplus = self.unpacked_surplus, 0
         if excess > 0 and self._pack_surplus():
             excess = self.used_bytes() - self.limit_bytes
+        if excess > 0:
+            excess -= self._trim_feeds(excess)
         if excess <= 0:
             self.unpacked_surplus = 0
             self._refuse(False)
@@ -112,6 +121,25 @@ class MemoryGuard:
         excess_max = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
         self._refuse(not shrinking or excess > excess_max)
         self._evict(shrinking, excess)
+
+    def _trim_feeds(self, excess: int) -> int:
+        """Trim the default change feeds led here; return the bytes of all default feeds."""
+        replicas = [each for each in self._replicas() if is_trimmed_for_memory(each.keyspace)]
+        total = sum([each.keyspace.feed.stream.memory_bytes() for each in replicas])
+        allowed = max(total - excess, self.limit_bytes // FEED_SHARE_MIN)
+        if total <= allowed:
+            return total
+        allowed -= allowed // 8  # so that not every turn logs a trim
+        for replica in replicas:
+            stream = replica.keyspace.feed.stream
+            state = (stream.entries_added, self.limit_bytes)
+            if replica.serving and self._trimmed_at.get(replica.partition) != state:
+                self._trimmed_at[replica.partition] = state
+                keep = stream.length * allowed // total
+                # A quiet partition keeps its events as long as they are within an equal share.
+                if stream.memory_bytes() > allowed // len(replicas):
+                    replica.log_internal(internal_command(b"RESPKV.TRIMFEED"), b"%d" % max(keep, 1))
+        return total
 
     def _pack_surplus(self) -> bool:
         """Pack some values before keys are evicted or writes refused; return whether any were.

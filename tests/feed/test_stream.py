@@ -177,3 +177,17 @@ def test_each_partition_has_its_own_stream():
         for name in names:
             reply = cluster.at_leader(b"XREAD", b"STREAMS", name, b"0", key_at=2)
             assert events(reply) == [f"0 set {name.decode()}key"]
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+def test_default_feed_is_trimmed_at_maxmemory_and_the_keys_stay(cluster, policy):
+    node = cluster.followers()[0]
+    send(node, "RESPKV.FEED ON __feed__ 1000000")
+    limit = node.redis().info("memory")["used_memory"] + 400_000
+    assert send(node, f"CONFIG SET maxmemory {limit} maxmemory-policy {policy}") == b"OK"
+    for _ in range(40):
+        before = last_id(node)
+        assert send(node, "MSET" + "".join(f" {n:01000} v" for n in range(50))) == b"OK"
+        assert len(events(send(node, f"XREAD STREAMS __feed__ {before}"))) == 50
+    assert send(node, "DBSIZE") == 50
+    assert "FEEDGAP" in send(node, "XREAD STREAMS __feed__ 0")

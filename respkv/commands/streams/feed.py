@@ -27,11 +27,12 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS
-from respkv.keyspace.types.feed import FEED_NAME
+from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.keyspace.types.sorted_ids import SortedIds
 from respkv.keyspace.types.stream import Stream
 from respkv.wire.reply import OK, Reply
 
+TRIM_SEMANTICS: Final = 6
 PREFIXES_MAX: Final = 100  # each change is compared with all of them
 _TURNED_OFF: Final = (
     b"FEEDGAP the change feed was turned off. Turn it on with 'respkv feed on', and read the keys "
@@ -116,7 +117,7 @@ def turn_on(keyspace: Keyspace, argv: Argv) -> Reply:
             b"first with 'respkv feed off'"
         )
     feed.keep = keep
-    feed.trim()
+    feed.trim(keep)
     return OK
 
 
@@ -126,6 +127,24 @@ def turn_off(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.has_feed:
         keyspace.has_feed, keyspace.feed.keep = False, 0
         _restart(keyspace, _TURNED_OFF)
+    return OK
+
+
+def is_trimmed_for_memory(keyspace: Keyspace) -> bool:
+    """Return whether the feed is on with the default retention, which maxmemory may shorten."""
+    if not keyspace.has_feed or keyspace.limits.semantics < TRIM_SEMANTICS:
+        return False
+    partitions = SLOTS // (keyspace.limits.slots_per_partition or SLOTS)
+    return keyspace.feed.keep == DEFAULT_KEEP // partitions
+
+
+@command(name="RESPKV.TRIMFEED", arity=2, flags=WRITE | INTERNAL, group="internal",
+         since=TRIM_SEMANTICS)  # fmt: skip
+def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Free memory by keeping only the given number of events. The retention stays as it is."""
+    keyspace.feed.trim(int(argv[1]))
+    if keyspace.changed is not None:
+        keyspace.changed.append(keyspace.feed.name)
     return OK
 
 

@@ -12,6 +12,7 @@ FEED_NAME: Final = b"__feed__"  # in cluster mode, followed by ":{hash tag}"
 FLUSHED: Final = b"flushdb"
 SWAPPED: Final = b"swapdb"
 
+DEFAULT_KEEP: Final = 1_000_000  # of all streams together
 TRIM_BATCH_MAX: Final = 1_000
 _HEADER: Final = Struct("<sQ16sII")  # kind, keep, horizon, number and bytes of the packed names
 
@@ -56,11 +57,11 @@ class Feed:
             entry_id = max(entry_id, now_ms << 64)
         stream.append(entry_id, [b"db", b"%d" % db if db else b"0", b"event", event, b"key", key])
         if stream.length - self.keep > min(self.keep // 100, TRIM_BATCH_MAX):
-            self.trim()
+            self.trim(self.keep)
 
-    def trim(self) -> None:
+    def trim(self, keep: int) -> None:
         """Remove all but the newest `keep` events."""
-        surplus = self.stream.length - self.keep
+        surplus = self.stream.length - keep
         if surplus <= 0:
             return
         for node in self.stream.nodes:
@@ -68,7 +69,7 @@ class Feed:
                 self.horizon = node.id_at(node.first_live() + surplus - 1)
                 break
             surplus -= node.live
-        self.stream.trim(self.keep, 0, False, 0)
+        self.stream.trim(keep, 0, False, 0)
 
     def note_blocked(self, db: int, keys: list[bytes]) -> None:
         """Update `awaited_in` for a call that is blocked on these keys."""

@@ -13,6 +13,7 @@ from respkv.admin.feed import (
     parse_events,
     parse_status,
 )
+from respkv.keyspace.types.feed import DEFAULT_KEEP
 from respkv.migration.errors import MigrationError
 from respkv.remote.client import Refused
 from respkv.remote.refusals import is_unknown_command
@@ -22,7 +23,6 @@ from respkv.remote.target import Target
 
 # Readers poll: XREAD BLOCK would need a connection for each partition, and is a log entry.
 POLL_SECONDS: Final = 0.02
-DEFAULT_KEEP: Final = 1_000_000  # of all streams together
 
 Call = tuple[bytes | str | int, ...]
 
