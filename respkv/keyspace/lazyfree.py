@@ -144,12 +144,11 @@ class HugeString:
         If a reply or a `LongString` still refers to the string, its last reference frees it at
         once.
         """
-        if self._size <= HUGE_BYTES:
+        # The reference count is an object's first field. Resizing a shared string would fail, or
+        # copy it from Python 3.13 on.
+        if self._size <= HUGE_BYTES or c_ssize_t.from_address(self._address.value or 0).value != 1:
             _decref(self._address)
             return False
         self._size -= HUGE_BYTES
-        try:
-            _resize(byref(self._address), self._size)
-        except SystemError:  # CPython has dropped our reference by now
-            return False
+        _resize(byref(self._address), self._size)
         return True

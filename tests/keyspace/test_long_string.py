@@ -1,5 +1,7 @@
 """Long strings behave like a bytearray under any changes, and are freed incrementally."""
 
+import tracemalloc
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -116,13 +118,17 @@ def test_huge_values_are_freed_in_slices() -> None:
     assert keyspace.used_bytes() == Keyspace().used_bytes()
 
 
-def test_huge_string_held_by_a_reply_stays_intact() -> None:
+def test_huge_string_held_by_a_reply_stays_intact_and_is_not_copied() -> None:
     value = bytes(range(256)) * (3 * HUGE_BYTES // 256)
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
     keyspace.set(b"k", value)
     keyspace.delete(b"k")
+    tracemalloc.start()
     freed_in(keyspace)
+    _, peak_bytes = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert peak_bytes < HUGE_BYTES
     assert len(value) == 3 * HUGE_BYTES
     assert value[-256:] == bytes(range(256))
 

@@ -54,7 +54,8 @@ class SharedStrings(Packer):
         parts: list[bytes | bytearray] = []
         for position, item in enumerate(items):
             size = sizes[position]
-            if size >= SHORT_BYTES and getrefcount(item) > (
+            # Not `item`: from Python 3.14 on, passing a local variable adds no reference.
+            if size >= SHORT_BYTES and getrefcount(items[position]) > (
                 REFERENCES if size < LARGE_BYTES else REFERENCES_IF_LARGE
             ):
                 sizes[position] = REPLACED
