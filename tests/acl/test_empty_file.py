@@ -37,3 +37,10 @@ def test_empty_file_with_requirepass_is_loaded_with_a_warning(
 ) -> None:
     assert start(tmp_path / "acl", "", CLOSED, requirepass="secret")
     assert "removes all users" in caplog.text
+
+
+def test_first_start_with_an_empty_file_warns_of_open_access(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert not start(tmp_path / "acl", "", {})
+    assert "full access without a password" in caplog.text

@@ -64,6 +64,10 @@ EMPTY_FILE_OPENS: Final = (
     "without a password. Restore the file, or start without aclfile to keep the stored users. To "
     "remove them on purpose, write this line into it: user default on nopass ~* &* +@all"
 )
+EMPTY_FILE_STAYS_OPEN: Final = (
+    "SECURITY WARNING: aclfile %s is empty (it declares no users), so any client that can connect "
+    "has full access without a password. Add users to the file, and run ACL LOAD"
+)
 NOW_OPEN: Final = (
     "the users have changed, and the user default no longer needs a password: any client that can "
     "connect has access. If that is a mistake, set a password with ACL SETUSER default or in the "
@@ -225,9 +229,13 @@ class AccessControl:
             if self._file.is_empty and self._config["aclfile"]:
                 if opens:
                     raise ConfigError(EMPTY_FILE_OPENS.format(path=self._config.acl_path))
-                logger.warning(EMPTY_FILE, self._config.acl_path)
+                if self.requires_password:
+                    logger.warning(EMPTY_FILE, self._config.acl_path)
             elif opens:
                 logger.warning(NOW_OPEN)
+        is_empty = self._file is not None and self._file.is_empty
+        if is_empty and self._config["aclfile"] and not self.requires_password:
+            logger.warning(EMPTY_FILE_STAYS_OPEN, self._config.acl_path)
 
     def _config_path_digest(self) -> bytes:
         path = self._config.path
