@@ -13,8 +13,9 @@ from respkv.compiled import use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
 __version__ = "0.4.0"
-# The version that clients see. Valkey reports the same: 8.x would promise Redis' modules.
-REDIS_VERSION = "7.2.4"
+# The version that clients see. Libraries look for 7.4 before they use field TTLs or a client-side
+# cache; 8.x would promise Redis' modules.
+REDIS_VERSION = "7.4.0"
 
 is_compiled = use_compiled_modules()
 

@@ -59,7 +59,8 @@ _SPECIAL: Final = (
     | MAY_REPLICATE
     | MOVABLE_KEYS
 )
-_WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # words each option takes
+# The words that each option takes
+_WORDS_OF_READS: Final = {b"CLAIM": 2, b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}
 _plain: Final[dict[bytes, Command]] = {}  # callable by any script, by the name as sent
 
 

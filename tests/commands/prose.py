@@ -26,7 +26,7 @@ def without_prose(reply: bytes) -> bytes:
     reply = _FIELD.sub(rb"\1" + _MASK, reply)
     reply = _HISTORY.sub(lambda history: _CHANGE.sub(rb"\1" + _MASK, history[0]), reply)
     reply = _HELP.sub(_masked_help, reply)
-    reply = _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.2.4
+    reply = _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.4.0
     return _LOLWUT.sub(_masked_lolwut, reply)
 
 

@@ -223,3 +223,24 @@ def test_enable_debug_command_controls_access(tmp_path: Path) -> None:
             redis.Redis(port=server.port) as client,
         ):
             assert client.execute_command("DEBUG", "DIGEST") == b"0" * 40
+
+
+@pytest.mark.parametrize("resp", [2, 3])
+def test_protocol_and_sleep_work_in_scripts_and_transactions(pair: Pair, resp: int) -> None:
+    kinds = "string integer double bignum null array set verbatim true false".split()
+    calls = ["SLEEP 0.01", *[f"PROTOCOL {kind}" for kind in kinds]]
+    script = f"redis.setresp({resp});return(redis.call(unpack(ARGV)))"
+    lines = ["MULTI", *[f"DEBUG {call}" for call in calls], "EXEC"]
+    lines += ["DEBUG SET-DISABLE-DENY-SCRIPTS 1"]
+    lines += [f"EVAL {script} 0 DEBUG {call}" for call in [*calls, "PROTOCOL attrib"]]
+    lines += ["DEBUG SET-DISABLE-DENY-SCRIPTS 0"]
+    assert replies_of(pair[1], lines, resp) == replies_of(pair[0], lines, resp)
+
+
+def test_sleep_appears_in_slowlog_and_latency(pair: Pair) -> None:
+    with redis.Redis(unix_socket_path=str(pair[1])) as client:
+        client.config_set("latency-monitor-threshold", 50)
+        client.execute_command("DEBUG", "SLEEP", "0.06")
+        [entry] = [each for each in client.slowlog_get() if each["command"] == b"DEBUG SLEEP 0.06"]
+        assert entry["duration"] >= 60_000
+        assert client.execute_command("LATENCY", "HISTORY", "command")

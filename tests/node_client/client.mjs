@@ -59,7 +59,7 @@ assert.equal(found.size, 500);
 
 await assert.rejects(client.incr("a"), /ERR value is not an integer or out of range/);
 await assert.rejects(client.sendCommand(["NOSUCH"]), /ERR unknown command 'NOSUCH'/);
-assert.match(await client.info("server"), /redis_version:7\.2\.4/);
+assert.match(await client.info("server"), /redis_version:7\.4\.0/);
 assert.equal(await client.clientSetName("node"), "OK");
 assert.equal(await client.clientGetName(), "node");
 await client.select(1);

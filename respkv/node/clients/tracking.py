@@ -210,6 +210,6 @@ class TrackingTable:
         self._drain(target)  # the reply to a client's own write precedes the invalidation
         if target.resp == 3:
             target.push(encode(Push([INVALIDATE, keys]), 3))
-        elif target.subscriptions is not None and target is not client:
+        elif target.subscriptions is not None and state is not None and state.redirect:
             # RESP2 has no pushes: send a pub/sub message, whatever the target has subscribed to.
             target.push(encode(Push([CHANNEL.message, INVALIDATION_CHANNEL, keys]), 2))

@@ -145,7 +145,7 @@ def cluster_keyslot(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLUSTER|COUNTKEYSINSLOT", arity=3, flags=_QUERY, group="cluster")
 def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
-    """Count a slot's keys in the local replica, which may lag; 0 without a local replica.
+    """Count a slot's keys if this node leads it; tools take any other count for a second owner.
 
     This scans all keys of the partition: an index per slot would slow down every write.
     """
@@ -153,7 +153,7 @@ def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
     slot = parse_int64(argv[2])
     if not 0 <= slot < SLOTS:
         raise CommandError(b"ERR Invalid slot")
-    return sum([1 for _ in _keys_in_slot(cluster, slot)])
+    return sum([1 for _ in _keys_in_slot(session, cluster, slot)])
 
 
 @command(name="CLUSTER|GETKEYSINSLOT", arity=4, flags=_QUERY, group="cluster", tips=VARIES)
@@ -163,7 +163,7 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
     slot, count = parse_int64(argv[2]), parse_int64(argv[3])
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError(b"ERR Invalid slot or number of keys")
-    return list(islice(_keys_in_slot(cluster, slot), min(count, 1 << 40)))
+    return list(islice(_keys_in_slot(session, cluster, slot), min(count, 1 << 40)))
 
 
 @command(name="CLUSTER|SLOT-STATS", arity=-4, flags=_QUERY | LOADING, group="cluster",
@@ -174,9 +174,10 @@ def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
     return slot_stats(session.node.reported_replicas(), view.partitions, argv)
 
 
-def _keys_in_slot(cluster: ClusterService, slot: int) -> Iterator[bytes]:
+def _keys_in_slot(session: Connection, cluster: ClusterService, slot: int) -> Iterator[bytes]:
     keyspace = cluster.keyspace(cluster.view.partition_of_slot[slot])
-    if keyspace is None:
+    led = [replica.keyspace for replica in session.node.reported_replicas()]
+    if keyspace is None or keyspace not in led:
         return iter(())
     return (key for key in keyspace.databases[0].keys if slot_of(key) == slot)
 

@@ -1,11 +1,13 @@
 """DEBUG: the subcommands that the test suites of Redis and its clients use.
 
-SLEEP delays only its own client; in Redis it stops the whole server. Subcommands that inspect data
-run once all earlier commands have been answered, and see only what this node has applied.
+Outside transactions and scripts, SLEEP delays only its own client; in Redis it stops the whole
+server. Subcommands that inspect data run once all earlier commands have been answered, and
+see only what this node has applied.
 """
 
 import logging
 import secrets
+import time
 from collections.abc import Callable
 from typing import Final
 
@@ -29,21 +31,24 @@ from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_dig
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.values import Container, Value
+from respkv.node.clients.script_calls import ScriptSession
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.routing.router import ClusterRouter
-from respkv.wire.reply import OK, Reply, SetReply, Verbatim
+from respkv.scripts.preemption import checkpoint
+from respkv.wire.reply import OK, BigNumber, EncodedReply, Reply, SetReply, Verbatim, encode
 from respkv.wire.run import Argv, encode_command
 
 logger = logging.getLogger("respkv")
 
+SLEEP_STEP_SECONDS: Final = 0.001
 RELOAD_OPTIONS: Final = frozenset((b"MERGE", b"NOFLUSH", b"NOSAVE"))
 
 
 def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
     """Run a DEBUG subcommand inside EXEC or a script."""
     name = argv[1].upper()
-    if name in (b"SLEEP", b"POPULATE", b"RELOAD", b"LOADAOF", b"PROTOCOL"):
+    if name in (b"POPULATE", b"RELOAD", b"LOADAOF"):
         raise CommandError(b"ERR DEBUG %b is not allowed in a transaction" % name)
     return _reply_to(session, argv)
 
@@ -56,7 +61,7 @@ def debug(session: Connection, argv: Argv) -> Reply:
     if name == b"SLEEP" and len(argv) == 3:
         session.wait()
         seconds = max(0.0, _seconds(argv[2]))  # 0 for NaN
-        session.node.call_later(seconds, lambda: _answer_and_resume(session, OK))
+        session.node.call_later(seconds, lambda: _end_sleep(session, argv, seconds))
         return LATER
     if name == b"POPULATE" and len(argv) in (3, 4, 5):
         _populate(session, argv)
@@ -74,10 +79,22 @@ def _answer(session: Connection, argv: Argv) -> None:
         session.node.router.answer(session, reply)
 
 
-def _answer_and_resume(session: Connection, reply: Reply) -> None:
+def _end_sleep(session: Connection, argv: Argv, seconds: float) -> None:
+    stats = session.node.command_stats
+    stats.record_one(debug, argv, stats.clock() - seconds, session)
     if not session.closing:
-        session.node.router.answer(session, reply)
+        session.node.router.answer(session, OK)
         session.resume()
+
+
+def _sleep_atomically(session: Connection | ScriptSession, argv: Argv) -> Reply:
+    """Sleep inside EXEC, which stops the node, or inside a script, which is preempted as usual."""
+    end = time.perf_counter() + _seconds(argv[2])
+    while time.perf_counter() < end:
+        if isinstance(session, ScriptSession) and checkpoint():
+            raise CommandError(b"ERR Script killed by user with SCRIPT KILL...")
+        time.sleep(SLEEP_STEP_SECONDS)
+    return OK
 
 
 def _seconds(value: bytes) -> float:
@@ -228,19 +245,22 @@ def _internal(name: bytes) -> Command:
 # --- other subcommands ------------------------------------------------------------------------
 
 
-def _protocol(session: Connection, argv: Argv) -> Reply:
+def _protocol(session: Connection | ScriptSession, argv: Argv) -> Reply:
     kind = argv[2].lower()
-    if kind == b"push" and session.resp == 2:
-        raise CommandError(b"ERR RESP2 is not supported by this command")
-    if session.resp == 3 and kind in _IN_RESP3:
-        session.push(_IN_RESP3[kind])
     reply = _PROTOCOL.get(kind, _UNKNOWN)
     if reply is _UNKNOWN:
         raise CommandError(
             b"ERR Wrong protocol type name. Please use one of the following: "
             b"string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false"
         )
-    return LATER if kind == b"bignum" and session.resp == 3 else reply
+    if isinstance(session, ScriptSession) or session.resp == 2:
+        if kind == b"push":
+            raise CommandError(b"ERR RESP2 is not supported by this command")
+    elif kind == b"push":
+        session.push(_PUSH)
+    elif kind == b"attrib":
+        return EncodedReply(_ATTRIBUTE + encode(reply, 3))
+    return reply
 
 
 def _error(session: Connection, argv: Argv) -> Reply:
@@ -304,12 +324,11 @@ def _help(session: Connection, argv: Argv) -> Reply:
     return help_lines("DEBUG")
 
 
-_BIG: Final = b"1234567999999999999999999999999999999"
 _PROTOCOL: Final[dict[bytes, Reply]] = {
     b"string": b"Hello World",
     b"integer": 12345,
     b"double": 3.141,
-    b"bignum": _BIG,
+    b"bignum": BigNumber(b"1234567999999999999999999999999999999"),
     b"null": None,
     b"array": [0, 1, 2],
     b"set": SetReply([0, 1, 2]),
@@ -320,12 +339,9 @@ _PROTOCOL: Final[dict[bytes, Reply]] = {
     b"true": True,
     b"false": False,
 }
-# What is sent in addition with RESP3: before the reply, or instead of it (bignum).
-_IN_RESP3: Final = {
-    b"attrib": b"|1\r\n$14\r\nkey-popularity\r\n*2\r\n$7\r\nkey:123\r\n:90\r\n",
-    b"push": b">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n",
-    b"bignum": b"(%b\r\n" % _BIG,
-}
+# What is sent before the reply with RESP3.
+_ATTRIBUTE: Final = b"|1\r\n$14\r\nkey-popularity\r\n*2\r\n$7\r\nkey:123\r\n:90\r\n"
+_PUSH: Final = b">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n"
 _UNKNOWN: Final = object()
 
 # By subcommand: the minimum and maximum number of arguments, and the handler.
@@ -352,6 +368,7 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Handler]]] = {
     b"SET-ACTIVE-EXPIRE": (1, 1, _set_active_expire),
     b"SET-DISABLE-DENY-SCRIPTS": (1, 1, _allow_in_scripts),
     b"SET-SKIP-CHECKSUM-VALIDATION": (1, 1, _ignored),
+    b"SLEEP": (1, 1, _sleep_atomically),
     b"STRINGMATCH-LEN": (2, 2, _stringmatch_len),
     b"STRUCTSIZE": (0, 0, _structsize),
 }

@@ -392,7 +392,9 @@ class Dispatcher(Session):
         else:
             began = _clock()
             reply = execute(command.handler, self, argv)
-            node.command_stats.record_one(command.handler, argv, began, self)
+            # DEBUG SLEEP records its own duration when it ends.
+            if name != b"DEBUG" or len(argv) != 3 or argv[1].upper() != b"SLEEP":
+                node.command_stats.record_one(command.handler, argv, began, self)
             if is_error(reply):
                 node.command_stats.fail(command.handler, argv)
             if reply is not LATER:

@@ -5,8 +5,9 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.generic.sort import is_logged
-from respkv.commands.routing import is_routed
+from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import (
+    ALLOW_BUSY,
     CONNECTION,
     DENYOOM,
     MAY_STORE,
@@ -98,6 +99,8 @@ class Multi:
         router = self._node.router
         if isinstance(router, ClusterRouter) or self._node.memory.refuses:
             return False
+        if self._node.runtime.may_be_busy:
+            return False
         flags = command.flags
         transaction.writes = transaction.writes or flags & WRITE != 0
         transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
@@ -170,7 +173,24 @@ class Multi:
             return True
         if node.memory.refuses:  # the queue could otherwise grow without bound
             raise CommandError(OUT_OF_MEMORY)
+        # A client that is not idle may be waiting for its own script.
+        if node.runtime.may_be_busy and not command.flags & ALLOW_BUSY and router.is_idle(session):
+            self._check_not_busy(command, argv)
         return False
+
+    def _check_not_busy(self, command: Command, argv: Argv) -> None:
+        """Raise BUSY if a long script holds the command's partition."""
+        router, error = self._node.router, self._node.busy_error()
+        if error is None:
+            return
+        if isinstance(router, ClusterRouter):
+            slot = slot_of_command(command, argv) if is_routed(command) else -1
+            if slot < 0:
+                return
+            replica = router.replicas.get(router.view.partition_of_slot[slot])
+            if replica is None or not replica.refusals.busy:
+                return
+        raise error
 
     def execute(self, session: Session, argv: Argv) -> None:
         """Submit the transaction, for EXEC or for the RESPKV.ONCE that wraps it."""

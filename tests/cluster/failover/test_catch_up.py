@@ -43,7 +43,8 @@ def test_a_lagging_node_installs_a_snapshot_and_has_every_key(tmp_path: Path) ->
             assert node.call("BGSAVE") == b"Background saving started"
             wait_for_save(node)
         lagging.start()
-        wait_until(lambda: lagging.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2000)
+        exists = ["EXISTS", *[f"{{tag}}:{n}" for n in range(2000)]]
+        wait_until(lambda: lagging.pipeline(["READONLY"], exists)[1] == 2000)
         # The node has saved no snapshot itself, so this one is the leader's.
         wait_until(lambda: b"snapshot_index:0\r\n" not in lagging.call("INFO", "respkv"))
         local_cluster.wait_ready()

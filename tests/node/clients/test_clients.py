@@ -123,7 +123,7 @@ def test_client_config_command_and_info(client: redis.Redis) -> None:
     assert client.client_id() in {int(found["id"]) for found in client.client_list()}
     assert client.config_get("appendfsync") == {"appendfsync": "always"}
     assert client.config_get("save") == {"save": ""}
-    assert client.info("server")["redis_version"] == "7.2.4"
+    assert client.info("server")["redis_version"] == "7.4.0"
     assert client.info()["loading"] == 0
     assert "get" in client.command()
     assert client.command_getkeys("MSET", "a", 1, "b", 2) in (["a", "b"], [b"a", b"b"])

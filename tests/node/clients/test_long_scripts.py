@@ -116,3 +116,14 @@ def test_a_function_that_has_written_cannot_be_killed(server: Server) -> None:
     connection.send([b"SHUTDOWN", b"NOSAVE"])
     assert function.reply() == b""
     connection.close()
+
+
+def test_command_queued_while_busy_aborts_its_transaction(server: Server) -> None:
+    script, client = begin(server, FOR_EVER), server.connect()
+    assert client.call([b"MULTI"]) == b"+OK\r\n"
+    assert client.call([b"INCR", b"key"]) == BUSY
+    server.call([b"SCRIPT", b"KILL"])
+    script.reply()
+    assert client.call([b"EXEC"]).startswith(b"-EXECABORT")
+    script.close()
+    client.close()

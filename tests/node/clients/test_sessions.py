@@ -92,3 +92,28 @@ def test_clients_are_selected_by_age_and_idle_time(server: ServerProcess) -> Non
     with redis.Redis(port=server.port, client_name="old") as client:
         wait_until(lambda: client.execute_command("CLIENT", "LIST", "NAME", "old", "MAXAGE", 1))
         assert not client.execute_command("CLIENT", "LIST", "NAME", "old", "IDLE", 1)
+
+
+def test_resp2_subscriber_can_redirect_tracking_to_itself() -> None:
+    with SimulatedReplicatedCluster() as cluster, cluster.nodes[0].raw_client() as client:
+        client.call(
+            "CLIENT", "TRACKING", "ON", "BCAST", "REDIRECT", str(client.call("CLIENT", "ID"))
+        )
+        client.call("SUBSCRIBE", "__redis__:invalidate")
+        cluster.nodes[1].call("SET", "k", "v")
+        assert client.reply() == [b"message", b"__redis__:invalidate", [b"k"]]
+
+
+def test_script_cannot_pass_block_after_claim() -> None:
+    read = "XREADGROUP GROUP g c CLAIM 1 BLOCK 0 STREAMS s >".split()
+    with SimulatedReplicatedCluster() as cluster:
+        [reply] = cluster.nodes[0].pipeline(["EVAL", "redis.call(unpack(ARGV))", "0", *read])
+        assert "not allowed with BLOCK" in str(reply)
+
+
+def test_only_the_leader_counts_the_keys_of_a_slot() -> None:
+    with SimulatedCluster() as cluster:
+        cluster.at_leader(b"SET", b"k", b"v")
+        cluster.advance(1)
+        slot = str(cluster.nodes[0].call("CLUSTER", "KEYSLOT", "k"))
+        assert sum(node.call("CLUSTER", "COUNTKEYSINSLOT", slot) for node in cluster.nodes) == 1

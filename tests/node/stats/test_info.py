@@ -19,10 +19,10 @@ def client(server: ServerProcess) -> Iterator[redis.Redis]:
 
 def test_info_hello_and_scripts_report_one_version(client: redis.Redis) -> None:
     info = client.info()
-    assert (info["redis_version"], info["server_name"]) == ("7.2.4", "respkv")
-    assert "7.2.4" in str(client.execute_command("HELLO"))
+    assert (info["redis_version"], info["server_name"]) == ("7.4.0", "respkv")
+    assert "7.4.0" in str(client.execute_command("HELLO"))
     script = "return {redis.REDIS_VERSION, server.REDIS_VERSION_NUM, server.SERVER_NAME}"
-    assert client.eval(script, 0) == [b"7.2.4", 0x070204, b"respkv"]
+    assert client.eval(script, 0) == [b"7.4.0", 0x070400, b"respkv"]
     client.function_load(
         "#!lua name=alias\nserver.register_function('f', function() return server.call('PING') end)"
     )
