@@ -173,7 +173,7 @@ def test_export_keeps_another_server_equal(redis_programs, tmp_path, data, kind)
         assert_equal(data, copy.data, kind)
 
 
-def test_event_source_is_told_to_reconnect_during_an_outage(tmp_path):
+def test_event_source_can_reconnect_during_an_outage(tmp_path):
     with ServerProcess(tmp_path) as node, HttpServer(node.port) as server, server.client() as http:
         node.kill()
         response = http.get("/feed", headers={"Accept": "text/event-stream"})
