@@ -13,7 +13,7 @@ import time
 from contextlib import ExitStack, contextmanager
 from itertools import combinations_with_replacement
 from pathlib import Path
-from signal import SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGSTOP, SIGTERM, default_int_handler, signal
+from signal import SIG_DFL, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGSTOP, SIGTERM, signal
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import create, restore_into, succeed
@@ -46,6 +46,12 @@ def content(deployment):
     return dict(zip(keys, deployment.run(*[("GET", key) for key in keys]), strict=True))
 
 
+def heed_signals():
+    """Undo what a background job or nohup passes on to its children."""
+    for number in (SIGINT, SIGHUP):
+        signal(number, SIG_DFL)
+
+
 class Tool:
     """A tool's process. If it exits with 0, its result must have the first `owed` writes."""
 
@@ -58,6 +64,7 @@ class Tool:
                 [ServerProcess.python, "-P", "-m", "respkv", *map(str, words)],
                 stdout=log,
                 stderr=log,
+                preexec_fn=heed_signals,
                 env=os.environ | {"TMPDIR": str(directory / "tmp")},
             )
 
@@ -223,7 +230,6 @@ def main() -> int:
     parser.add_argument("--cluster", action="store_true", help="the target has three nodes")
     options, status = parser.parse_args(), 0
     unpack_reference()
-    signal(SIGINT, default_int_handler)  # the tools of a background job would inherit SIG_IGN
     with tempfile.TemporaryDirectory() as top, rounds(Path(top), options.cluster) as play:
         for seed in range(options.seed, options.seed + options.rounds):
             try:
