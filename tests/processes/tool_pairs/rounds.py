@@ -169,9 +169,7 @@ class Round:
         create(self.url, self.source)  # no lock is left
 
     def check_success(self, tool):
-        if tool.name == "import-live":
-            return  # it was stopped, and claims nothing
-        if tool.name in ("import-file", "cut-over"):
+        if tool.name in ("import-file", "import-live", "cut-over"):
             assert content(self.target) == self.in_redis, f"{tool}, but the target differs"
             aborted = succeed("import", "--abort", "--port", self.target.port)["aborted"]
             assert not aborted, f"{tool}, but the import is open"
