@@ -22,13 +22,14 @@ def secret_file(name: str, named: str) -> str:
 
 
 def read_secret(path: str) -> str:
-    """Return a secret file's content without the trailing newline.
+    """Return a secret file's content without the line ending and any blank lines after it.
 
     Raises:
         ConfigError: the file cannot be read, is empty, or has several lines.
     """
-    lines = file_text(path).removesuffix(b"\n").removesuffix(b"\r").split(b"\n")
-    if len(lines) > 1 or not lines[0]:
-        held = "several lines" if len(lines) > 1 else "nothing"
+    line, _, rest = file_text(path).partition(b"\n")
+    secret = line.removesuffix(b"\r")
+    if rest.strip() or not secret:
+        held = "several lines" if rest.strip() else "nothing"
         raise ConfigError(f"{path}: the file holds {held}; expected the secret on a single line")
-    return to_text(lines[0])
+    return to_text(secret)
