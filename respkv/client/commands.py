@@ -70,7 +70,16 @@ _MANY_KEYS: Final = tuple(
     "EXISTS LCS MEMORY MGET OBJECT PFCOUNT SDIFF SINTER SUNION TOUCH XINFO XREAD ZDIFF ZINTER "
     "ZUNION".split()
 )
-_UNNAMED_KEYS: Final = ("CLUSTERSCAN", "EVAL", "FCALL", "FLUSH", "SORT_RO", "SWAPDB")
+KEYLESS_READS: Final = ("DBSIZE", "KEYS", "RANDOMKEY", "SCAN")
+_UNNAMED_KEYS: Final = (
+    *KEYLESS_READS,
+    "CLUSTERSCAN",
+    "EVAL",
+    "FCALL",
+    "FLUSH",
+    "SORT_RO",
+    "SWAPDB",
+)
 SCRIPTS: Final = ("EVAL", "FCALL")  # prefixes
 _CONTAINERS: Final = {
     name.partition("|")[0] for name in WRITES | KEYLESS_WRITES | READS if "|" in name
@@ -98,6 +107,8 @@ def kind_of(args: Sequence[Any], is_cluster: bool) -> Kind:
         return Kind.UNREPEATABLE
     if name in KEYLESS_WRITES:
         return Kind.UNREPEATABLE if is_cluster else Kind.WRITE
+    if name in KEYLESS_READS:
+        return Kind.OTHER if is_cluster else Kind.READ
     if is_cluster and name.startswith(SCRIPTS) and "0" in map(_word, rest[1:2]):
         return Kind.OTHER
     return Kind.WRITE if name in WRITES else Kind.READ if name in READS else Kind.OTHER

@@ -22,7 +22,7 @@ from respkv.client.errors import (
     hides_outcome,
     unknown_outcome,
 )
-from respkv.client.request import Retries, current_request
+from respkv.client.request import Request, Retries, current_request
 
 if TYPE_CHECKING:
     _Base = Any  # one of redis-py's connection classes
@@ -67,6 +67,7 @@ class _Common(_Base):  # type: ignore[misc]
     retries: Retries
     nodes: Rotation
     _has_watched = False  # on the current socket
+    _request: Request | None = None  # the last one that has used it
 
     def set_parser(self, parser_class: Any) -> None:
         super().set_parser(parser_class)
@@ -79,12 +80,13 @@ class _Common(_Base):  # type: ignore[misc]
         self._has_watched |= args[0] == "WATCH"
         if args[0] == PIPELINE:
             args = args[0], b"".join(super().pack_commands(args[1]))
-        request = current_request()
+        request = self._request = current_request()
         return args if request is None else request.wrapped(args, self._has_watched)
 
     def _note_disconnect(self) -> None:
         self._has_watched = False
-        if request := current_request():
+        # Not the current request: the garbage collector closes other connections at any time.
+        if request := self._request:
             request.note_disconnect()
 
     def _classified(self, error: Exception) -> Any:

@@ -6,6 +6,7 @@ reconnect, redirect or send the command again.
 """
 
 import re
+import ssl
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -69,5 +70,6 @@ def is_transient(error: object) -> bool:
     return (
         isinstance(error, _TRANSIENT)
         and not isinstance(error, _PERMANENT)
+        and not isinstance(error.__context__, ssl.SSLCertVerificationError)
         and not hasattr(error, "line")
     )

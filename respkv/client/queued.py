@@ -127,15 +127,16 @@ class Queued:
         return False
 
     def _end_group(self, reply: Any) -> bool:
-        if not isinstance(reply, Exception):
+        if isinstance(reply, list):
             callbacks = self._pipeline.response_callbacks
             for position, ((name, *_), options) in enumerate(self._calls):
                 if name in callbacks and not isinstance(reply[position], Exception):
                     reply[position] = callbacks[name](reply[position], **options)
             self._replies = reply
             return True
-        if self._request.is_in_doubt:
+        if reply is not None and self._request.is_in_doubt:
             raise reply if str(reply).startswith("ONCE") else unknown_outcome(str(reply))
+        self._request.is_in_doubt = False  # null: no attempt has run, and none will
         self._group = None  # perhaps only some are refused, or the server is older
         return False
 

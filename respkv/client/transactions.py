@@ -72,6 +72,16 @@ class Strategy(_Pinned):
 class AsyncStrategy(_Pinned):
     """For the asyncio client."""
 
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Queue a command. redis-py does that in another event loop, which must not reconnect."""
+        client = self._pipe.cluster_client
+        is_closed = client._initialize
+        client._initialize = is_closed and not client.nodes_manager.slots_cache
+        try:
+            return super().execute_command(*args, **options)
+        finally:
+            client._initialize = is_closed
+
     async def _immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         reply = await super()._immediate_execute_command(*args, **options)
         self._has_watches = self._watching

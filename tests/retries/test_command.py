@@ -69,13 +69,19 @@ def test_a_repeat_gets_the_first_reply_at_any_node_and_after_restarts(
 
 
 def test_a_pipeline_with_one_ticket_runs_once_or_is_refused_as_a_whole(cluster):
-    def call(node, commands):
-        return _plain(node.call("RESPKV.ONCE", "c", "1", "RESPKV.PIPELINE", commands))
+    def call(node, client, commands):
+        return _plain(node.call("RESPKV.ONCE", client, "1", "RESPKV.PIPELINE", commands))
 
     for rest in ("GET n", "BLPOP l 0", "SELECT 1", "RESPKV.SWEEP 1", "EVAL x 0", "*2", "*x"):
-        assert call(cluster.leader(), f"INCR n\r\n{rest}\r\n") == "ERR"
-    for node in [*cluster.followers(), cluster.leader()]:
-        assert call(node, "INCR n\r\nSADD n 1\r\nincr n\r\n") == [1, "WRONGTYPE", 2]
+        assert call(cluster.leader(), rest[:3], f"INCR n\r\n{rest}\r\n") is None
+    writes = "INCR n\r\nSADD n 1\r\nincr n\r\n"
+    assert call(cluster.followers()[0], "c", writes) == [1, "WRONGTYPE", 2]
+    for limit in (1, 0):
+        send(cluster.leader(), f"CONFIG SET maxmemory {limit}")
+        cluster.advance(0.5)
+        for node in [cluster.leader(), *cluster.followers()]:
+            assert call(node, "c", writes) == [1, "WRONGTYPE", 2]
+            assert call(node, "refused", writes) is None
 
 
 def test_cluster_mode_routes_by_the_wrapped_keys() -> None:

@@ -11,16 +11,18 @@ from typing import Any, NamedTuple
 
 import pytest
 import redis
+from redis.cache import CacheConfig
 
 import respkv
 import respkv.node.commands
-from respkv.client.commands import SIMPLE_WRITES, Kind, kind_of
+from respkv.client.commands import KEYLESS_READS, SIMPLE_WRITES, Kind, kind_of
 from respkv.client.url import split_url
 from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, WRITE
 from respkv.node.frontend.once_pipeline import NOT_SIMPLE
 from respkv.testing import Simulation, simulate
 from tests.harness.ports import listening_port
+from tests.harness.wait import wait_until
 from tests.manual.pages import examples
 from tests.processes.leader_kills.__main__ import prove
 from tests.retries.lossy_proxy import LossyProxy
@@ -187,6 +189,7 @@ def test_a_long_pipeline_of_writes_counts_once_and_fails_command_by_command(loss
     *replies, error = wait(pipeline.execute(raise_on_error=False))
     assert replies == [*range(1, 21), True, 1.5]
     assert "WRONGTYPE" in str(error)
+    proxy.lose(b"SADD")
     with pytest.raises(redis.ResponseError, match=r"Command # 21 \(SADD s\) .* wrong number"):
         wait(counting(client, 20).sadd("s").execute())
     assert wait(client.get("n")) == "40"
@@ -200,6 +203,28 @@ def test_a_long_pipeline_needs_only_the_permissions_of_its_commands():
         assert server.client().info("commandstats")["cmdstat_respkv.pipeline"]["calls"] == 1
         *_, count, error = counting(client, 20).incr("m").execute(raise_on_error=False)
         assert (count, type(error)) == (40, redis.exceptions.NoPermissionError)
+
+
+def test_closing_another_connection_leaves_no_doubt_about_a_refusal():
+    with respkv.Server() as server:
+        client, other = server.connect(retry_seconds=0), server.connect()
+        other.rpush("jobs", "a")
+        other.config_set("maxmemory", 1)
+        client.set_response_callback("LPOP", lambda job: other.close() or job)
+        pipeline = client.pipeline(transaction=False).lpop("jobs").set("k", 1)
+        job, error = pipeline.execute(raise_on_error=False)
+        assert (job, type(error)) == (b"a", redis.exceptions.OutOfMemoryError)
+
+
+@pytest.mark.recent_redis_py
+def test_the_client_side_cache():
+    with respkv.Server() as server:
+        client = server.connect(protocol=3, cache_config=CacheConfig())
+        assert counting(client, 20).execute()[-1] == 20
+        assert client.get("n") == client.get("n") == b"20"
+        assert client.info("commandstats")["cmdstat_get"]["calls"] == 1
+        assert client.incr("n") == 21
+        wait_until(lambda: client.get("n") == b"21", "the invalidation")
 
 
 async def test_noscript_ends_a_request_for_later_tasks_and_for_its_delayed_attempt():
@@ -270,6 +295,11 @@ def test_unusual_pipelines_count_once() -> None:
             proxy.lose(b"EXEC")
             assert pipeline.execute()[2::3] == [[1], [2]]
 
+            client.set("old", 1)
+            proxy.lose(b"DEL")
+            pipeline.keys("old").scan(match="old").dbsize().delete("old")
+            assert pipeline.execute() == [[b"old"], (0, [b"old"]), 2, 1]
+
         horizon = (1 << 52).to_bytes(8, "little")  # the next client's clock is behind it
         server.client().execute_command("RESPKV.IMPORT", "FORGET", "k", b"RH" + horizon)
         pipeline = server.connect().pipeline(transaction=False).blpop("l").incr("n").get("n")
@@ -281,7 +311,9 @@ def test_the_client_knows_every_data_command() -> None:
     assert not [name for name in SIMPLE_WRITES if TABLE[name.encode()].flags & NOT_SIMPLE]
     for each in {one for top in TABLE.values() for one in top.subcommands.values() or [top]}:
         argv = each.name.split(b"|")
-        if each.flags & (CONNECTION | INTERNAL) or not (each.specs or each.flags & WRITE):
+        if each.name.decode() in KEYLESS_READS:
+            expected = {Kind.READ}
+        elif each.flags & (CONNECTION | INTERNAL) or not (each.specs or each.flags & WRITE):
             expected = {Kind.OTHER, Kind.UNREPEATABLE}
         elif is_blocking(each, argv):
             expected = {Kind.UNREPEATABLE}

@@ -84,11 +84,14 @@ def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:
 
 
 @command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")
-def store_reply(keyspace: Keyspace, argv: Argv) -> None:
-    """Store a reply that only the leader knew. Arguments: client, ticket, checksum, reply."""
+def store_reply(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Store a reply, or return the one that is stored. Arguments: client, ticket, checksum, reply."""
     checksum = int(argv[3])
-    if keyspace.requests.find(argv[1], argv[2], checksum) is None:
-        remember(keyspace, argv, checksum, deserialize(argv[4]), True)
+    result = keyspace.requests.find(argv[1], argv[2], checksum)
+    if result is not None:
+        return revived(result.reply)
+    remember(keyspace, argv, checksum, deserialize(argv[4]), True)
+    return None
 
 
 @command(name="RESPKV.NOTE", arity=-2, flags=READONLY | INTERNAL, group="internal", keys=(1, 1, 1),

@@ -7,6 +7,7 @@ user without that permission, the commands behind it would run without a ticket.
 from typing import Final
 from zlib import crc32
 
+from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import (
     ADMIN,
     BLOCKING,
@@ -17,38 +18,44 @@ from respkv.commands.table import (
     MAY_STORE,
     NO_MULTI,
     SPECULATIVE,
+    TABLE,
     WRITE,
     Argv,
     Command,
     resolve,
 )
 from respkv.errors import CommandError, NeedsUpgrade
+from respkv.keyspace.positions.requests import serialize
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.wire.request import RequestParser
-from respkv.wire.run import Run
+from respkv.wire.run import Run, encode_command
 
 NOT_SIMPLE: Final = (
     ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI | SPECULATIVE
 )
 BYTES_MAX: Final = 1 << 20
-BAD_PIPELINE: Final = (
-    b"ERR RESPKV.PIPELINE takes up to 1 MiB of simple writes; wrap each command instead"
-)
+PIPELINE_SEMANTICS: Final = 6  # before it, RESPKV.REPLY does not return a stored reply
 
 
 def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, raw: bytes) -> None:
-    """Submit all commands, or refuse all."""
+    """Submit all commands or none. The reply is null if no attempt has run, and none will."""
+    if node.semantics_in_use() < PIPELINE_SEMANTICS:
+        node.router.answer(session, NeedsUpgrade())
+        return
+    checksum, runs = b"%d" % crc32(raw), _parsed(raw)
     try:
-        runs = _parsed(raw)
         commands = [_checked(node, session, argvs) for argvs, _ in runs]
-    except CommandError as error:
-        node.router.answer(session, error.with_traceback(None))
+    except CommandError:
+        commands = []
+    if not commands or node.memory.refuses:
+        refusal = [REPLY_COMMAND, record, ticket, checksum, serialize(None)]
+        node.router.submit_write(session, TABLE[REPLY_COMMAND], [refusal], encode_command(refusal))
         return
     transaction = Transaction(session)
     transaction.writes = True
-    transaction.ticket = [TICKET_COMMAND, record, ticket, b"%d" % crc32(raw)]
+    transaction.ticket = [TICKET_COMMAND, record, ticket, checksum]
     for position, command in enumerate(commands):
         argvs = runs[position][0]
         transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
@@ -64,15 +71,13 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
 def _parsed(raw: bytes) -> list[Run]:
     parser = RequestParser(BYTES_MAX)
     runs = parser.feed(raw) if len(raw) <= BYTES_MAX else []
-    if not runs or parser.error is not None or parser.buffered_bytes:
-        raise CommandError(BAD_PIPELINE)
-    return runs
+    return runs if parser.error is None and not parser.buffered_bytes else []
 
 
 def _checked(node: Node, session: Session, argvs: list[Argv]) -> Command:
     command = resolve(argvs[0])
     if command.flags & (NOT_SIMPLE | WRITE) != WRITE or command.is_subcommand:
-        raise CommandError(BAD_PIPELINE)
+        raise CommandError(b"ERR not a simple write")
     if command.since and command.needs_upgrade(len(argvs[0]), node.semantics_in_use()):
         raise NeedsUpgrade
     user = session.permissions
