@@ -57,10 +57,10 @@ class Server:
         self._variable = variable  # of the environment, that may hold the password
         self._known: list[Address] = [(seed.host, seed.port)]
 
-    def connect(self, address: Address) -> RespClient:
+    def connect(self, address: Address, seconds: float = SOCKET_SECONDS) -> RespClient:
         """Return a connection with binary replies, which the caller must close."""
         with self.explaining():
-            return self._seed.peer(*address).with_timeout(SOCKET_SECONDS).connect(binary=True)
+            return self._seed.peer(*address).with_timeout(seconds).connect(binary=True)
 
     def call(self, address: Address, *argv: str) -> Any:
         """Run a command on a new connection; raises like `explaining`."""

@@ -3,7 +3,7 @@
 import signal
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from random import Random
 
 import pytest
@@ -12,13 +12,14 @@ from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.migration.export import new_file
 from respkv.migration.feed.destination import Destination
 from respkv.migration.live.follower import Follower
+from respkv.migration.live.pause import paused_writes
 from respkv.migration.server import server_at
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.remote.target import Target
 from tests.backup.tools import fail, succeed
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.migration.sources import REDIS_7, program_of
+from tests.migration.sources import REDIS_7, VALKEY, program_of
 from tests.migration.tools import LiveImport
 
 
@@ -32,6 +33,26 @@ def test_the_source_does_not_rely_on_the_import(source, start, target, tmp_path)
         source.data.call("FAILOVER")
         replica.process.send_signal(signal.SIGCONT)
         wait_until(lambda: replica.data.info("role") == "master")
+
+
+def test_failover_does_not_pick_the_import_of_an_idle_source(start, target, tmp_path):
+    source = start(REDIS_7, "--repl-ping-replica-period", 3_600)
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+        source.data.call("FAILOVER", "TIMEOUT", "200")
+        wait_until(lambda: source.data.info("master_failover_state") == "no-failover")
+        assert source.data.run("INCR a") == [1]
+
+
+@pytest.mark.parametrize("was_paused", [False, True])
+def test_a_failed_cutover_leaves_the_pause_as_it_was(was_paused, start):
+    source = start(VALKEY)
+    if was_paused:
+        source.data.call("CLIENT", "PAUSE", "3600000", "WRITE")
+    server = server_at(source.url, "", "")
+    with suppress(MigrationError), paused_writes(server, server.shards(), lambda: False):
+        raise MigrationError("the sides differ")
+    assert source.data.info("paused_actions") == ("write" if was_paused else "none")
 
 
 def test_a_shutdown_does_not_wait_for_the_import(start, target, tmp_path):

@@ -11,7 +11,7 @@ from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.migration.key_reader import KeyReader
 from respkv.migration.live.follower import Report, client_name
 from respkv.migration.live.followers import Followers, checked_shards
-from respkv.migration.live.pause import pause_writes, paused_writes
+from respkv.migration.live.pause import paused_writes
 from respkv.migration.server import Server, slot_ranges
 from respkv.migration.target.deployment import COMMAND, FINISHED, Deployment, Position, Request
 from respkv.remote.client import Refused, Unreachable, pack_command
@@ -76,7 +76,7 @@ class Cutover:
         self._catch_up()
         outcome, began = Outcome(), time.monotonic()
         pause = paused_writes(self._server, self._shards, self.is_finished)
-        with pause if options.pauses else nullcontext():
+        with pause if options.pauses else nullcontext(lambda _: None) as extend_pause:
             if options.pauses:
                 self._report("paused", "writes are paused at the source", {})
             self._drain(options.timeout)
@@ -89,14 +89,12 @@ class Cutover:
                     f"{written}: omit --no-compare, to see whether the sides differ"
                 )
             outcome.warnings += self._left_out()
-            if options.pauses:
-                pause_writes(self._server, self._shards, PAUSE_HOURS * 3_600_000)
+            extend_pause(PAUSE_HOURS * 3_600_000)
             self._drain(options.timeout)  # the short pause may have lapsed
             self._check_masters()
             self._deployment.finish(self._is_complete)
-            if options.pauses:  # another cut-over may have failed, and ended the pause
-                with suppress(MigrationError):
-                    pause_writes(self._server, self._shards, PAUSE_HOURS * 3_600_000)
+            with suppress(MigrationError):  # another cut-over may have failed, and ended the pause
+                extend_pause(PAUSE_HOURS * 3_600_000)
         if not options.pauses:
             with suppress(MigrationError):
                 if self._count_changes() > changes:

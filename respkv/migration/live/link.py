@@ -82,6 +82,10 @@ class Link:
             return True
         if word == "+FULLRESYNC" and len(rest) == 2 and rest[1].isdigit():
             self.replication_id, self.offset = rest[0], int(rest[1])
+            if not self.offset:
+                # FAILOVER would find this link up to date. WAIT adds a GETACK to the stream.
+                with suppress(MigrationError):
+                    self._server.call(self._address, "WAIT", "1000", "1")
             return False
         if word in ("-ERR", "-NOPERM"):
             raise MigrationError(

@@ -7,12 +7,15 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info_value
+from respkv.commands.generic.cluster_scan import tag_of
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.server import Server, Shard
+from respkv.remote.client import Refused, Unreachable
 from respkv.remote.slot_map import Address
 
 LEASE_MS: Final = 10_000
 RENEWAL_SECONDS: Final = 2.0
+PROBE_SECONDS: Final = 1.0
 _SENTINEL: Final = re.compile(rb" name=sentinel-[0-9a-f]{8}-(cmd|pubsub) ")  # in CLIENT LIST
 
 
@@ -37,14 +40,20 @@ def pause_writes(server: Server, shards: list[Shard], duration_ms: int) -> None:
 @contextmanager
 def paused_writes(
     server: Server, shards: list[Shard], is_final: Callable[[], bool]
-) -> Iterator[None]:
+) -> Iterator[Callable[[int], None]]:
     """Keep writes paused by renewing a short pause. If the body fails, they resume at once.
 
     They do not if `is_final` returns True: the pause then belongs to a cut-over that has succeeded.
+    Nor where they were paused before, unless the body has extended the pause with the yielded function.
     """
     for shard in shards:
         _check_sentinel(server, shard.address)
+    to_resume = [shard for shard in shards if not _is_paused(server, shard)]
     ended = threading.Event()
+
+    def extend(duration_ms: int) -> None:
+        to_resume[:] = shards
+        pause_writes(server, shards, duration_ms)
 
     def renew() -> None:
         while not ended.wait(RENEWAL_SECONDS):
@@ -56,15 +65,26 @@ def paused_writes(
     try:
         try:
             pause_writes(server, shards, LEASE_MS)
-            yield
+            yield extend
         finally:
             ended.set()
             renewer.join()
     except BaseException:
-        for shard in () if is_final() else shards:
+        for shard in () if is_final() else to_resume:
             with suppress(MigrationError):
                 server.call(shard.address, "CLIENT", "UNPAUSE")
         raise
+
+
+def _is_paused(server: Server, shard: Shard) -> bool:
+    """INFO does not say so in Redis, but a pause holds PFCOUNT, which any reader may run."""
+    key = f"respkv-probe{{{tag_of(shard.slots.index(1)).decode()}}}"
+    try:
+        with server.connect(shard.address, PROBE_SECONDS) as client, suppress(Refused):
+            client.call("PFCOUNT", key)
+    except (Unreachable, ServerUnavailable):
+        return True
+    return False
 
 
 def _check_sentinel(server: Server, master: Address) -> None:
