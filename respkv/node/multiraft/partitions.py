@@ -169,6 +169,7 @@ class Partitions:
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
                 self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,
+                self._node.command_stats,
             )  # fmt: skip
         else:
             self.replicas[0].enable_forwarding(self._starts)
@@ -417,7 +418,8 @@ class Partitions:
                 if replica.raft.leader_id == number:
                     replica.raft.leader_lost()
         why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
-        logger.info("node %s is %s%s", node.node_id, "connected" if up else "unreachable", why)
+        state = "connected" if up else "unreachable"
+        logger.info("node %s is %s (%s:%s)%s", node.node_id, state, node.host, node.port, why)
 
     # --- queries for commands ----------------------------------------------------------------
 

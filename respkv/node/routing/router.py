@@ -21,6 +21,7 @@ from respkv.errors import (
     SlotNotServed,
     StaleSlotMap,
 )
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
@@ -58,6 +59,7 @@ class ClusterRouter:
         runtime: Runtime,
         loop: Loop,
         config: Config,
+        stats: CommandStats,
     ) -> None:
         self.view = view
         self._partition_of_slot = view.partition_of_slot
@@ -65,6 +67,7 @@ class ClusterRouter:
         self._runtime = runtime
         self._loop = loop
         self._config = config
+        self._stats = stats
         self.replicas = replicas
         self.calls = calls
         self.users = users
@@ -110,14 +113,14 @@ class ClusterRouter:
         """Submit WATCH; a later EXEC waits until `watches` holds its keys."""
         slots = {slot_of(key) for key in argv[1:]}
         if len(slots) > 1:
-            self.answer(connection, CrossSlot())
+            self._reject(connection, CrossSlot())
             return
         slot = slots.pop()
         replica = self._leading(slot)
         if replica is None:
             refusal = self.redirection(connection, slot)
             if not (isinstance(refusal, SlotNotServed) and self._hold(connection, [argv])):
-                self.answer(connection, refusal)
+                self._reject(connection, refusal)
             return
         reply_order = self._reply_order(connection)
         if reply_order.watches is not watches:
@@ -136,7 +139,7 @@ class ClusterRouter:
         """Queue MULTI ... EXEC, all of whose keys must be in one slot."""
         slots = self._slots_of(connection, transaction)
         if len(slots) > 1:
-            self.answer(connection, CrossSlot())
+            self._reject(connection, CrossSlot())
         elif not slots and transaction.has_scripts:
             self._keyless.run(connection, transaction, argv, [])
         elif not slots:
@@ -151,7 +154,7 @@ class ClusterRouter:
                 follower.submit_stale_read(source, transaction, [argv])
                 return
             if replica is None:
-                self.answer(connection, self.redirection(connection, slot))
+                self._reject(connection, self.redirection(connection, slot))
                 return
             source = self._expecting(connection, self._reply_order(connection), replica)
             replica.submit_transaction(source, transaction, raws, argv, changes_db)
@@ -292,13 +295,14 @@ class ClusterRouter:
             try:
                 slot = slot_of_command(command, argv)
             except CrossSlot as error:
-                self.answer(connection, error)
+                self._reject(connection, error)
                 continue
             if slot == UNROUTED:
                 if command.flags & SCRIPT:
                     following = argvs[position + 1 :]
                     scripts = self._keyless
                     if not scripts.run(connection, command.handler, argv, following):
+                        self._uncount(connection, len(following))
                         break
                     continue
                 if (
@@ -328,7 +332,7 @@ class ClusterRouter:
             refusal = self.redirection(connection, slot)
             if isinstance(refusal, SlotNotServed) and self._hold(connection, argvs[position:]):
                 break
-            self.answer(connection, refusal)
+            self._reject(connection, refusal)
         is_one_partition = len(shares) == 1 and routed == len(argvs)
         self._submit_shares(command, shares, raw if is_one_partition else b"", logged)
 
@@ -416,6 +420,23 @@ class ClusterRouter:
         reply_order.expect(source)
         return source
 
+    # --- commands that do not run now ---------------------------------------------------------
+
+    def _uncount(self, connection: Session, calls: int) -> None:
+        """Retract calls of the current command, which the dispatcher counts before it submits."""
+        self._stats.call(connection.last_command, -calls)
+
+    def _reject(self, connection: Session, error: CommandError) -> None:
+        """Refuse one call. As in Redis, it counts as rejected, and not as a call."""
+        self._uncount(connection, 1)
+        self._stats.reject(connection.last_command)
+        self.answer(connection, error)
+
+    def _defer(self, connection: Session, argvs: list[Argv]) -> None:
+        """Suspend the client; `resume` dispatches and counts these calls again."""
+        self._uncount(connection, len(argvs))
+        connection.wait_with(argvs)
+
     # --- commands that wait for a leader ------------------------------------------------------
 
     def _hold(self, connection: Session, argvs: list[Argv]) -> bool:
@@ -425,7 +446,7 @@ class ClusterRouter:
             return False
         if not reply_order.held_since_ms:
             reply_order.held_since_ms = self._runtime.monotonic_ms()
-        connection.wait_with(argvs)
+        self._defer(connection, argvs)
         if connection not in self._held:
             self._held.append(connection)
         return True
@@ -490,7 +511,7 @@ class ClusterRouter:
     def _fan_out(self, connection: Session, command: Command, argvs: list[Argv]) -> None:
         """Run a command on all partitions that it covers; the client's later commands wait."""
         if not self.is_idle(connection):
-            connection.wait_with(argvs)
+            self._defer(connection, argvs)
             connection.call_when_answered(lambda: None)
             return
         wanted = self._partitions_for(command)
@@ -498,11 +519,11 @@ class ClusterRouter:
             # This node may lead the partition in a moment, and then its keys belong to the answer.
             if not self._hold(connection, argvs):
                 for _ in argvs:
-                    self.answer(connection, SlotNotServed())
+                    self._reject(connection, SlotNotServed())
             return
         reply_order = self._reply_order(connection)
         if command.name in SHARDED_READS and self._has_stale_map(connection, reply_order):
-            self.answer(connection, StaleSlotMap())
+            self._reject(connection, StaleSlotMap())
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
             return
@@ -523,7 +544,7 @@ class ClusterRouter:
             self.answer(connection, reply)
             self._loop.call_soon(connection.resume)
 
-        connection.wait_with(argvs[1:])
+        self._defer(connection, argvs[1:])
         copies_keys = command.name == b"KEYS"
         fan_out = FanOut(
             self.replicas,

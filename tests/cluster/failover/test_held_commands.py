@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from respkv.cluster.info_parser import parse_info_value
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 
@@ -42,6 +43,22 @@ def test_a_pipeline_is_answered_in_full_when_no_leader_comes(cluster: SimulatedC
     assert [str(reply) for reply in replies[41:-1]] == [
         str(b"OK"), down, aborted, down, down,
     ]  # fmt: skip
+
+
+def calls_and_rejections(node: SimulatedNode, command: str, repeats: int) -> tuple[int, int]:
+    """Send a command several times in one pipeline, and return its statistics."""
+    with node.raw_client() as connection:
+        connection.send_all(*[command.encode().split()] * repeats)
+        connection.replies(repeats)
+    stats = parse_info_value(node.info("commandstats")[f"cmdstat_{command.split()[0].lower()}"])
+    return int(stats["calls"]), int(stats["rejected_calls"])
+
+
+def test_a_held_command_is_counted_once(cluster: SimulatedCluster) -> None:
+    assert calls_and_rejections(cluster.nodes[2], "FLUSHALL", 3) == (3, 0)
+    survivor = without_majority(cluster)
+    for command in ("GET k", "SET k v", "BLPOP k 1", "WATCH k", "DBSIZE", "EVAL return 1 k"):
+        assert calls_and_rejections(survivor, command, 3) == (0, 3), command
 
 
 def test_held_commands_run_in_order_once_there_is_a_leader(cluster: SimulatedCluster) -> None:
