@@ -69,14 +69,16 @@ class Cluster(Service):
             cluster.client().set("key", "value")
             cluster.kill_leader_of("key")
 
-    With `one_server` the nodes run in replicated mode, otherwise in cluster mode. `options` are as
+    With `replicated` the nodes run in replicated mode, otherwise in cluster mode. `options` are as
     for `Server`; `port` is the first node's. Methods take a `Node` or its number, starting at 1.
+    `one_server` is an alias of `replicated`.
     """
 
     def __init__(
         self,
         nodes: int = 3,
         *,
+        replicated: bool | None = None,
         one_server: bool = False,
         dir: str | os.PathLike[str] | None = None,  # noqa: A002
         **options: Any,
@@ -86,10 +88,10 @@ class Cluster(Service):
             raise ValueError(f"nodes={nodes}: a cluster needs at least one node")
         for name in DERIVED_OPTIONS:
             if name in self._options:
-                raise ValueError(f"{name} is derived from `nodes` and `one_server`; leave it out")
+                raise ValueError(f"{name} is derived from `nodes` and `replicated`; leave it out")
         self.nodes: tuple[Node, ...] = ()  # filled by start()
         self._count = nodes
-        self._is_replicated = one_server
+        self._is_replicated = one_server if replicated is None else replicated
         self._balancer_port = 0  # only in replicated mode
 
     @property
@@ -171,7 +173,7 @@ class Cluster(Service):
     def client(self, **settings: Any) -> Any:
         """Return a new `redis.RedisCluster`, which is closed when the cluster stops.
 
-        `settings` are passed to redis-py. With `one_server` the client is a `redis.Redis` that
+        `settings` are passed to redis-py. With `replicated` the client is a `redis.Redis` that
         connects to `url`.
         """
         return self._client(self._client_target, False, settings)

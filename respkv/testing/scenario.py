@@ -21,7 +21,11 @@ POLL_SECONDS: Final = 0.02
 class Simulation:
     """The argument of a scenario: a new, empty simulated cluster under one seed's faults."""
 
-    def __init__(self, stage: ScenarioCluster, is_replicated: bool) -> None:
+    def __init__(
+        self, stage: ScenarioCluster, is_replicated: bool | None = None, *, one_server: bool = True
+    ) -> None:
+        if is_replicated is None:
+            is_replicated = one_server
         self.seed = stage.world.seed
         self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection goes to a random live node
         self._stage = stage

@@ -32,6 +32,8 @@ def simulate(
     *,
     seconds: float = 5.0,
     nodes: int = 3,
+    replicated: bool | None = None,
+    faults: Collection[str] | None = None,
     one_server: bool = True,
     troubles: Collection[str] = FAULTS,
     jobs: int | None = None,
@@ -39,10 +41,11 @@ def simulate(
 ) -> None:
     """Run an `async` scenario once per seed, against a simulated cluster on virtual time.
 
-    The faults named in `troubles` are injected during the first `seconds`. `nodes`, `one_server`
+    The faults named in `faults` are injected during the first `seconds`. `nodes`, `replicated`
     and `options` are as for `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one
     per core, and a failing seed is rerun in this process. The environment variable RESPKV_SEED
-    overrides `seeds`.
+    overrides `seeds`. By default the mode is replicated, and all faults are used. `one_server` and
+    `troubles` are aliases of `replicated` and `faults`.
 
     Raises:
         SimulationFailed: for the first seed that fails.
@@ -52,19 +55,19 @@ def simulate(
     chosen = [int(only)] if only else list(seeds)
     if not chosen or nodes < 1:
         raise ValueError("simulate() needs at least one seed and one node")
-    if not set(troubles) <= set(FAULTS):
-        raise ValueError(f"troubles={troubles!r}: expected a list with some of {', '.join(FAULTS)}")
+    replicated = one_server if replicated is None else replicated
+    faults = troubles if faults is None else faults
+    if not set(faults) <= set(FAULTS):
+        raise ValueError(f"faults={faults!r}: expected a list with some of {', '.join(FAULTS)}")
     if _is_in_loop():
         raise RuntimeError(
             "simulate() runs its own event loop: call it from a synchronous function"
         )
     shape = {
-        "cluster_enabled": not one_server,
-        "cluster_partitions": 1 if one_server else PARTITIONS,
+        "cluster_enabled": not replicated,
+        "cluster_partitions": 1 if replicated else PARTITIONS,
     }
-    setting = RunConfig(
-        scenario, seconds, nodes, sorted(troubles), directives({**shape, **options})
-    )
+    setting = RunConfig(scenario, seconds, nodes, sorted(faults), directives({**shape, **options}))
     jobs = min(jobs or os.cpu_count() or 1, len(chosen)) if hasattr(os, "fork") else 1
     with patches.installed(), contextlib.closing(_verdicts(setting, chosen, jobs)) as verdicts:
         for done, (seed, verdict) in enumerate(zip(chosen, verdicts, strict=False), 1):

@@ -16,7 +16,7 @@ HOLD_MS = 30_000  # a busy machine may cause an election at any time
 
 @pytest.fixture(scope="module")
 def shared():
-    with respkv.Cluster(one_server=True, cluster_hold_ms=HOLD_MS) as cluster:
+    with respkv.Cluster(replicated=True, cluster_hold_ms=HOLD_MS) as cluster:
         yield cluster
 
 

@@ -37,7 +37,7 @@ def test_as_new(respkv_cluster, respkv_client, again):
     assert [node.state for node in respkv_cluster.nodes] == ["running"] * 3
     assert [respkv_client.incr(f"order:{number}") for number in range(30)] == [1] * 30
 """
-    run(examples("pytest.md") + afterwards).assert_outcomes(passed=5)
+    run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=6)
 
 
 def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):

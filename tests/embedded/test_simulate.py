@@ -36,8 +36,8 @@ def test_lock_example_needs_its_fencing_token_and_the_seed_reproduces_the_failur
     assert done.stderr.endswith(f"{failed.value}\n")
 
 
-@pytest.mark.parametrize("one_server", [True, False])
-def test_everything_a_scenario_observes_is_determined_by_the_seed(one_server):
+@pytest.mark.parametrize("replicated", [True, False])
+def test_everything_a_scenario_observes_is_determined_by_the_seed(replicated):
     runs = []
 
     async def work(simulation, seen):
@@ -56,7 +56,7 @@ def test_everything_a_scenario_observes_is_determined_by_the_seed(one_server):
                 tasks.create_task(work(simulation, runs[-1]))
 
     before = time.time, monotonic, os.urandom, random.getstate()
-    simulate(scenario, [5, 6, 5], seconds=3, jobs=1, one_server=one_server)
+    simulate(scenario, [5, 6, 5], seconds=3, jobs=1, replicated=replicated)
     assert runs[0] == runs[2] != runs[1]
     assert any(isinstance(each, bytes) for each in runs[0])
     assert before == (time.time, monotonic, os.urandom, random.getstate())
@@ -79,9 +79,9 @@ def test_each_fault_is_visible_to_a_client_and_loses_no_write(fault):
         await simulation.calm()
         assert int(await simulation.client().get("count")) >= acknowledged > 0
 
-    simulate(scenario, [1], seconds=1, troubles=[])
+    simulate(scenario, [1], seconds=1, faults=[])
     assert not any(noticed)
-    simulate(scenario, [1], troubles=[fault])
+    simulate(scenario, [1], faults=[fault])
     assert any(noticed)
 
 
