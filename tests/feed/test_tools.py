@@ -87,6 +87,21 @@ def test_the_example_of_the_manual(data, capsys):
     assert capsys.readouterr().out == "hset user:1 {'name': 'Ada'}\n"
 
 
+def test_info_metrics_and_the_overview_show_the_feed(data):
+    assert (data.info("feed_enabled"), data.info("feed_bytes")) == ("0", "0")
+    feed(data, "on")
+    data.run(*[("INCR", "a")] * 3)
+    size = int(data.info("feed_bytes"))
+    assert size > 0
+    with HttpServer(data.port) as server, server.client() as http:
+        metrics = http.get("/metrics").text.splitlines()
+        (node,) = http.get("/overview").json()["nodes"]
+    for name, value in {"feed_enabled": 1, "feed_events": 3, "feed_bytes": size}.items():
+        assert f"respkv_{name} {value}" in metrics
+        assert node[name] == value
+    assert {"respkv_importing 0", "respkv_once_repeats_total 0"} <= set(metrics)
+
+
 def messages(response):
     """Yield the fields of each server-sent event."""
     fields = {}

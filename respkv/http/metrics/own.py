@@ -65,6 +65,13 @@ OWN: Final = {
         "tls_ca_certificate_seconds",
         "Time until tls-ca-cert-file expires",
     ),
+    "feed_enabled": ("gauge", "feed_enabled", "1 while the change feed is on"),
+    "feed_events": ("gauge", "feed_events", "Events that the change feed holds on this node"),
+    "feed_bytes": ("gauge", "feed_bytes", "Memory of the change feed on this node"),
+    "once_clients": ("gauge", "once_clients", "Client records of RESPKV.ONCE"),
+    "once_bytes": ("gauge", "once_bytes", "Memory of the records and replies of RESPKV.ONCE"),
+    "once_repeats": ("counter", "once_repeats_total", "Repeated RESPKV.ONCE requests"),
+    "respkv_importing": ("gauge", "importing", "1 while an import is open"),
     "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),
     "respkv_backup_kept_bytes": (
         "gauge",

@@ -20,6 +20,9 @@ class NodeRow(TypedDict):
     memory_bytes: int
     memory_limit_bytes: int  # `maxmemory`; 0 without a limit
     process_memory_bytes: int
+    feed_enabled: bool
+    feed_events: int
+    feed_bytes: int
     log_bytes: int
     clients: int  # without the connections of HTTP processes
     clock_offset_ms: float | None  # from the median of the nodes; null with nothing to compare

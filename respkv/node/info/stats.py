@@ -39,6 +39,7 @@ def stats_fields(node: Node) -> dict[str, object]:
     tracking, samples, denials = node.tracking, node.samples, node.users.log.denials
     totals, rates = _totals(node), samples.rates()
     spent = node.command_stats.spent
+    feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
     return {
         "total_connections_received": node.connections_received,
         "total_commands_processed": totals.commands,
@@ -69,6 +70,9 @@ def stats_fields(node: Node) -> dict[str, object]:
         "once_clients": sum([len(keyspace.requests.records) for keyspace in keyspaces]),
         "once_bytes": sum([keyspace.requests.size for keyspace in keyspaces]),
         "once_repeats": sum([keyspace.requests.repeats for keyspace in keyspaces]),
+        "feed_enabled": int(bool(feeds)),
+        "feed_events": sum([stream.length for stream in feeds]),
+        "feed_bytes": sum([stream.memory_bytes() for stream in feeds]),
         "evicted_clients": 0,
         "evicted_scripts": node.scripts.evicted,
         "total_eviction_exceeded_time": samples.over_limit_total_ms,

@@ -12,6 +12,13 @@ const RANGES = [[60, "1 min"], [300, "5 min"], [900, "15 min"], [3600, "1 h"]];
 const newHistory = (seconds) => ({ seconds, points: [], elections: [], fetchedFor: null, isFetching: false });
 
 let history = newHistory(300);
+let isRangeChosen = false;
+
+/** Return the range to draw. Unless the user has chosen one, it is one minute while the history fits in that. */
+function shownSeconds() {
+  const isShort = history.points.every(({ time }) => time > live.overview.time - 60);
+  return isShort && !isRangeChosen ? 60 : history.seconds;
+}
 
 /** Fetch the points that are new since the previous overview, and then call `redraw`. */
 export async function fetchHistory(redraw) {
@@ -34,8 +41,9 @@ export async function fetchHistory(redraw) {
 /** Return a chart of the chosen time range; see `chart` for `definition`. */
 export function historyChart(definition, redraw) {
   const end = live.overview.time;
-  const isShown = ({ time }) => time >= end - history.seconds;
-  const range = { end, seconds: history.seconds, points: history.points.filter(isShown), elections: history.elections.filter(isShown) };
+  const seconds = shownSeconds();
+  const isShown = ({ time }) => time >= end - seconds;
+  const range = { end, seconds, points: history.points.filter(isShown), elections: history.elections.filter(isShown) };
   return chart(definition, range, redraw);
 }
 
@@ -43,6 +51,7 @@ export function historyChart(definition, redraw) {
 export function rangeBar(redraw) {
   const choose = (seconds) => {
     history = newHistory(seconds);
+    isRangeChosen = true;
     redraw();
   };
   return h(
@@ -50,7 +59,7 @@ export function rangeBar(redraw) {
     { class: "range" },
     live.overview.is_cluster && h("span", { class: "marker election" }, "Election"),
     h("span", { class: "marker outage" }, "Keys unavailable"),
-    choice("Time range", RANGES, history.seconds, choose),
+    choice("Time range", RANGES, shownSeconds(), choose),
   );
 }
 

@@ -63,6 +63,7 @@ function card(node, overview, redraw) {
           ["Clients", count(node.clients)],
           ["Data memory", bytes(node.memory_bytes) + (node.memory_limit_bytes ? ` of ${bytes(node.memory_limit_bytes)}` : "")],
           ["Process memory", bytes(node.process_memory_bytes)],
+          ["Change feed", node.feed_enabled ? `${plural(node.feed_events, "event")}, ${bytes(node.feed_bytes)}` : "off"],
           ["WAL", bytes(node.log_bytes)],
           ["Clock offset", node.clock_offset_ms === null ? "–" : `${clockOffset(node.clock_offset_ms)} ± ${latency(node.clock_error_ms)}`],
           ["Uptime", duration(node.uptime_seconds)],
