@@ -184,6 +184,12 @@ def test_identifiers_use_standard_terms() -> None:
     assert found == []
 
 
+def test_only_the_storage_touches_the_tables_of_a_database() -> None:
+    access = re.compile(r"\.(?:value_table|key_index)\b(?! import)")
+    found = {name_of(path) for path in modules() if access.search(path.read_text())}
+    assert found == {f"respkv.keyspace.{name}" for name in ("database", "keyspace", "lazyfree")}
+
+
 def test_every_module_says_what_it_is_for() -> None:
     for path in modules():
         assert ast.get_docstring(ast.parse(path.read_text())), f"{path} has no docstring"

@@ -208,7 +208,7 @@ class Restore:
         databases = self._databases_of(keyspace)
         if not (self.outcome.has_begun or options.is_dry_run):
             self._begin()
-        keys = sum([len(database.keys) for _, database in databases])
+        keys = sum([database.size() for _, database in databases])
         bar.total = (bar.n + keys) * len(partitions) // (position + 1)  # an estimate
         # The log's last offset: if the clock was corrected after the cut, the earlier one is wrong.
         offset_ms = partitions[position].log_range.offset_ms
@@ -257,8 +257,8 @@ class Restore:
             (db, database)
             for db, database in enumerate(keyspace.databases)
             if options.db in (None, db)
-            and database.keys
-            and (matches is None or any(map(matches, database.keys)))
+            and database.size()
+            and (matches is None or any(map(matches, database.iter_keys())))
         ]
         if options.db is not None and router.is_cluster_mode:
             return [(0, database) for _, database in found]
@@ -286,7 +286,7 @@ class Restore:
         outcome, matches = self.outcome, self._options.matches
         is_dry_run, deadlines = self._options.is_dry_run, database.deadlines
         shift_ms = offset_ms + outcome.shift_ms
-        items = iter(database.values.items())  # looking up each key would miss the CPU's cache
+        items = database.iter_items()
         while some := list(islice(items, PROGRESS_KEYS)):
             for key, value in some:
                 if matches is not None and not matches(key):
@@ -307,7 +307,7 @@ class Restore:
     def _note_state(self, keyspace: Keyspace) -> None:
         """Note what all partitions share. They adopt each change in turn, so the newest counts."""
         self.outcome.memory_bytes += keyspace.used_bytes()
-        if MARKER in keyspace.databases[0].values:
+        if keyspace.databases[0].contains(MARKER):
             self.outcome.warnings.append(
                 "At that moment the source itself was being restored, so it lacked keys."
             )

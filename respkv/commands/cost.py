@@ -27,6 +27,7 @@ from respkv.commands.table import (
 )
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
+from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES, estimate_payload_memory
 from respkv.keyspace.rdb.values import STRING
@@ -101,8 +102,6 @@ def _range_size_max(argv: Argv) -> int:
 # BITOP processes this many bytes in the time that other commands need for one element.
 STRING_BYTES_PER_ELEMENT: Final = 500
 
-Values = dict[bytes, Value]
-
 
 def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> int:
     """Return roughly the most elements that a command reads or changes, arguments included.
@@ -114,13 +113,13 @@ def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv)
         return 0
     if len(argv) > LONG_ITEMS or not is_logged(command, argv):
         return len(argv)
-    values = keyspace.databases[db].values
+    database = keyspace.databases[db]
     count = _ESTIMATORS.get(command.name)
     try:
         if count is not None:
-            return max(count(values, argv), len(argv))
+            return max(count(database, argv), len(argv))
         if command.flags & EXPANDS:
-            cost, _ = estimate_cost(command, argv, lambda key: _value_cost(values.get(key)))
+            cost, _ = estimate_cost(command, argv, lambda key: _value_cost(database.get(key)))
             return max(cost // ITEM_BYTES, len(argv))
     except CommandError:
         pass  # the command itself will report the error
@@ -135,18 +134,18 @@ def _value_cost(value: Value | None) -> int:
     )
 
 
-def _pop_count(values: Values, argv: Argv) -> int:
+def _pop_count(database: Database, argv: Argv) -> int:
     return parse_int64(argv[2]) if len(argv) > 2 else 1
 
 
-def _count_option(values: Values, argv: Argv) -> int:
+def _count_option(database: Database, argv: Argv) -> int:
     """Return the argument of the last COUNT option, or 1."""
     counts = [count for word, count in pairwise(argv) if word.upper() == b"COUNT"]
     return parse_int64(counts[-1]) if counts else 1
 
 
-def _range_size(source: int, kind: int, values: Values, argv: Argv) -> int:
-    zset = values.get(argv[source])
+def _range_size(source: int, kind: int, database: Database, argv: Argv) -> int:
+    zset = database.get(argv[source])
     if not isinstance(zset, ZSet):
         return 0
     options = RangeOptions(argv, source, kind)
@@ -155,17 +154,17 @@ def _range_size(source: int, kind: int, values: Values, argv: Argv) -> int:
     return count if options.limit < 0 else min(count, options.limit)
 
 
-def _restore_size(values: Values, argv: Argv) -> int:
+def _restore_size(database: Database, argv: Argv) -> int:
     return 0 if argv[3][:1] == bytes([STRING]) else estimate_payload_memory(argv[3]) // ITEM_BYTES
 
 
-def _delivery_count(values: Values, argv: Argv) -> int:
+def _delivery_count(database: Database, argv: Argv) -> int:
     options = ReadOptions(argv, grouped=True)
     if options.count:
         return options.count * len(options.keys)
     count = 0
     for key, after in zip(options.keys, options.ids, strict=True):
-        stream = values.get(key)
+        stream = database.get(key)
         if isinstance(stream, Stream) and options.group in stream.groups:
             group = stream.groups[options.group]
             if after == b">":
@@ -176,9 +175,9 @@ def _delivery_count(values: Values, argv: Argv) -> int:
     return count
 
 
-def _trimmed_singly(values: Values, argv: Argv) -> int:
+def _trimmed_singly(database: Database, argv: Argv) -> int:
     """Return how many entries XTRIM or XADD may trim one by one, as DELREF and ACKED do."""
-    stream = values.get(argv[1])
+    stream = database.get(argv[1])
     if not isinstance(stream, Stream) or len(stream) <= LONG_ITEMS:
         return 0
     options = TrimOptions()
@@ -188,8 +187,8 @@ def _trimmed_singly(values: Values, argv: Argv) -> int:
     return Policy(stream, options.policy).trim_size(options.maxlen, options.minid, options.limit)
 
 
-def _consumer_pending(values: Values, argv: Argv) -> int:
-    stream = values.get(argv[2])
+def _consumer_pending(database: Database, argv: Argv) -> int:
+    stream = database.get(argv[2])
     group = stream.groups.get(argv[3]) if isinstance(stream, Stream) else None
     return 0 if group is None else _pending(group, argv[4])
 
@@ -203,11 +202,11 @@ def _pending(group: Group, name: bytes) -> int:
     return len(group.consumers[name].pending) if name in group.consumers else 0
 
 
-_ESTIMATORS: Final[dict[bytes, Callable[[Values, Argv], int]]] = {
+_ESTIMATORS: Final[dict[bytes, Callable[[Database, Argv], int]]] = {
     **dict.fromkeys(b"LPOP RPOP SPOP ZPOPMAX ZPOPMIN".split(), _pop_count),
     **dict.fromkeys(b"LMPOP BLMPOP ZMPOP BZMPOP XAUTOCLAIM".split(), _count_option),
     **dict.fromkeys(b"RESTORE RESTORE-ASKING".split(), _restore_size),
-    b"COPY": lambda values, argv: 0,  # copies only references
+    b"COPY": lambda database, argv: 0,  # copies only references
     b"ZRANGESTORE": partial(_range_size, 2, ANY),
     b"ZREMRANGEBYRANK": partial(_range_size, 1, RANK),
     b"ZREMRANGEBYSCORE": partial(_range_size, 1, SCORE),

@@ -21,7 +21,7 @@ Candidate = tuple[int, int, bytes]
 def has_victims(keyspace: Keyspace, policy: str) -> bool:
     """Return whether there is any key that the policy allows to evict."""
     if policy.startswith("allkeys"):
-        return any([bool(database.keys) for database in keyspace.databases])
+        return any([database.size() > 0 for database in keyspace.databases])
     return any([database.deadlines.count > 0 for database in keyspace.databases])
 
 
@@ -32,7 +32,7 @@ def choose_victims(
     volatile = policy.startswith("volatile")
     count = 0
     for database in keyspace.databases:
-        count += database.deadlines.count if volatile else len(database.keys)
+        count += database.deadlines.count if volatile else database.size()
     if not count:
         return []
     mean_bytes = max(1, keyspace.used_bytes() // max(1, sum_keys(keyspace)))
@@ -41,7 +41,7 @@ def choose_victims(
     sampled = min(keys * per_key + samples, SAMPLED_MAX)
     candidates: list[Candidate] = []
     for db, database in enumerate(keyspace.databases):
-        size = database.deadlines.count if volatile else len(database.keys)
+        size = database.deadlines.count if volatile else database.size()
         if size:
             share = max(1, sampled * size // count)
             candidates += _candidates(keyspace, db, database, policy, share, rng)
@@ -52,7 +52,7 @@ def choose_victims(
         if wanted_bytes <= 0 or len(chosen) >= keys_max:
             break
         chosen.append((db, key))
-        wanted_bytes -= memory_of(key, keyspace.databases[db].values[key])
+        wanted_bytes -= memory_of(key, keyspace.databases[db].value_of(key))
     return chosen
 
 
@@ -67,7 +67,7 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
     unchanged = [
         key
         for key, counter in zip(keys, counters, strict=True)
-        if key in keyspace.database.values and keyspace.counter(db, key) == counter
+        if keyspace.database.contains(key) and keyspace.counter(db, key) == counter
     ]
     used_bytes = keyspace.database.used_bytes
     for key in unchanged:
@@ -81,7 +81,7 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
 
 def sum_keys(keyspace: Keyspace) -> int:
     """Return the number of keys of all databases."""
-    return sum([len(database.keys) for database in keyspace.databases])
+    return sum([database.size() for database in keyspace.databases])
 
 
 def _candidates(
@@ -90,8 +90,8 @@ def _candidates(
     deadlines = database.deadlines
     if policy == "volatile-ttl":
         return [(deadlines.get(key) or 0, db, key) for key in deadlines.earliest(count)]
-    keys = database.keys
-    sampled = {keys[rng.below(len(keys))]: None for _ in range(count)}
+    size = database.size()
+    sampled = {database.key_at(rng.below(size)): None for _ in range(count)}
     if policy.startswith("volatile"):
         sampled = {key: None for key in sampled if deadlines.get(key) is not None}
         if len(sampled) < count:

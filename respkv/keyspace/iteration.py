@@ -8,12 +8,12 @@ def random_key(keyspace: Keyspace) -> bytes | None:
     """Return any key, None when there is none that has not expired."""
     rng = keyspace.rng()
     for _ in range(100):
-        if not keyspace.database.keys:
+        if not keyspace.database.size():
             return None
-        key = keyspace.database.keys[rng.below(len(keyspace.database.keys))]
+        key = keyspace.database.key_at(rng.below(keyspace.database.size()))
         if keyspace.contains(key):
             return key
-    return next((key for key in list(keyspace.database.keys) if keyspace.contains(key)), None)
+    return next((key for key in keyspace.database.copy_keys() if keyspace.contains(key)), None)
 
 
 def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
@@ -24,7 +24,7 @@ def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[by
     already visited.
     """
     start, end = _scanned(keyspace, cursor, count)
-    found = keyspace.database.keys[start:end]
+    found = keyspace.database.copy_keys(start, end)
     found.reverse()
     return start, _existing(keyspace, found)
 
@@ -42,7 +42,7 @@ def scan_copied(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[
 
 
 def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
-    end = len(keyspace.database.keys)
+    end = keyspace.database.size()
     if 0 < cursor < end:
         end = cursor
     return max(end - count, 0), end
@@ -50,7 +50,7 @@ def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
 
 def all_keys(keyspace: Keyspace) -> list[bytes]:
     """Return every key that has not expired."""
-    return _existing(keyspace, list(keyspace.database.keys))
+    return _existing(keyspace, keyspace.database.copy_keys())
 
 
 def _existing(keyspace: Keyspace, copied: list[bytes]) -> list[bytes]:
@@ -72,7 +72,7 @@ def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> lis
         keyspace.leader_ms
     ):
         raise LogTimeBehind
-    return keyspace.database.keys[start:end]
+    return keyspace.database.copy_keys(start, end)
 
 
 def live_keys(keyspace: Keyspace, keys: list[bytes]) -> list[bytes]:

@@ -161,7 +161,7 @@ class Keyspace:
         self.db_index: int = db
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
-        self._values: dict[bytes, Value] = database.values
+        self._values: dict[bytes, Value] = database.value_table
         self._deadlines: Deadlines = database.deadlines
         self._uncounted = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
@@ -273,7 +273,7 @@ class Keyspace:
         growth = len(value) if type(value) is bytes else 0
         if old is None:
             self.notify(NEW, b"new", key)
-            self.database.positions.append(key)
+            self.database.key_index.append(key)
             growth += KEY_BYTES + len(key)
         else:
             if type(old) is bytes:
@@ -357,7 +357,7 @@ class Keyspace:
         deadline_ms = self._deadlines.get(key)
         if self.semantics >= PROMPT_EXPIRY_SEMANTICS:
             self.contains_in(db, new_key)  # removes it if it has expired
-        if new_key in self.databases[db].values:
+        if new_key in self.databases[db].value_table:
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
         self.store(db, new_key, self._unlink(key), deadline_ms)
 
@@ -371,7 +371,7 @@ class Keyspace:
             database.discount(key, value)
         if database.accesses:
             database.accesses.pop(key, None)
-        position = database.positions.remove(key)
+        position = database.key_index.remove(key)
         if self._deadlines.count:
             self._deadlines.key_removed(key, position)
         if not has_expired or self.semantics < WATCH_EXPIRY_SEMANTICS:
@@ -540,12 +540,12 @@ class Keyspace:
 
     def size(self) -> int:
         """Return the number of keys, with expired ones that were not removed yet."""
-        return len(self.database.keys)
+        return self.database.size()
 
     def flush(self, db: int) -> int:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
         database = self.databases[db]
-        removed = len(database.keys)
+        removed = database.size()
         self.restore.note_flush()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
             self.imports, self.watches_writes = Imports(), False
@@ -569,7 +569,7 @@ class Keyspace:
     def resize_databases(self, count: int) -> None:
         """Resize to `count` databases, or more if the last ones still hold keys."""
         databases = self.databases
-        while len(databases) > count and not databases[-1].keys:
+        while len(databases) > count and not databases[-1].size():
             databases.pop()
         databases += [Database() for _ in range(count - len(databases))]
         self.select(0)
@@ -745,15 +745,12 @@ class Keyspace:
 
     def _count_keys_of(self, *dbs: int) -> None:
         """Bump the counters of all keys of these databases, under each of the database numbers."""
-        keys = [self.databases[db].keys for db in dbs]
-        if self.semantics < FLUSH_PER_KEY_SEMANTICS or sum(map(len, keys)) > COUNTED_SINGLY:
+        count = sum([self.databases[db].size() for db in dbs])
+        if self.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
             self.counters = [counter + 1 for counter in self.counters]
             return
-        if self.semantics >= WATCH_EXPIRY_SEMANTICS:
-            keys = [self._live_keys(db) for db in dbs]
-        for some in keys:
-            count_keys(self.counters, some, dbs)
-
-    def _live_keys(self, db: int) -> list[bytes]:
-        database = self.databases[db]
-        return database.unexpired(database.keys, self.now_ms)
+        for db in dbs:
+            keys = self.databases[db].copy_keys()
+            if self.semantics >= WATCH_EXPIRY_SEMANTICS:
+                keys = self.databases[db].unexpired(keys, self.now_ms)
+            count_keys(self.counters, keys, dbs)

@@ -46,8 +46,8 @@ class LazyFreeQueue:
 
     def add_database(self, database: Database) -> None:
         """Queue an entire database that was replaced by an empty one."""
-        self._indexes += (database.positions, database.deadlines, database.expiring_hashes())
-        self._values.append(database.values)
+        self._indexes += (database.key_index, database.deadlines, database.expiring_hashes())
+        self._values.append(database.value_table)
         self._dicts += (database.accesses, database.grown_bytes)
         self._dicts += (database.unpacked_earlier, database.unpacked_lately)
 

@@ -217,7 +217,7 @@ class Node:
 
     def key_count(self) -> int:
         """Return the number of keys in all local replicas."""
-        return sum([len(db.keys) for each in self.replicas() for db in each.keyspace.databases])
+        return sum([db.size() for each in self.replicas() for db in each.keyspace.databases])
 
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""

@@ -98,11 +98,11 @@ class CostEstimator:
         self, keyspace: Keyspace, db: int, command: Command, argv: Argv
     ) -> tuple[int, bytes]:
         """Return the estimated size of a command's result in bytes, and its destination key."""
-        values = keyspace.databases[db].values
+        database = keyspace.databases[db]
         result_bytes = self._result_bytes
 
         def size_of(key: bytes) -> int:
-            value = values.get(key)
+            value = database.get(key)
             held = 0 if value is None else unpacked_memory_of(key, value)
             return held + result_bytes.get((db, key), 0)
 

@@ -101,8 +101,8 @@ def redis_digest(ours: Ours) -> bytes:
         database = ours.keyspace.databases[db]
         deadlines = database.deadlines
         return [
-            (key, database.values[key], deadlines.get(key) is not None)
-            for key in deadlines.unexpired(database.keys, ours.keyspace.now_ms)
+            (key, database.value_of(key), deadlines.get(key) is not None)
+            for key in deadlines.unexpired(database.copy_keys(), ours.keyspace.now_ms)
         ]
 
     return b"+%b\r\n" % shown(dataset_digest(16, keys_of)).encode()

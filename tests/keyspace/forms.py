@@ -12,12 +12,12 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
     """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
     packed = unpacked = 0
     for database in keyspace.databases:
-        for key, value in database.values.items():
+        for key, value in database.iter_items():
             if not isinstance(value, Container):
                 continue
             if wants_packed():
                 pack(database, key)
-                packed += database.values[key] is not value
+                packed += database.value_of(key) is not value
             elif isinstance(value, Packed):
                 unpack(database, key, value)
                 unpacked += 1

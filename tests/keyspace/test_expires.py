@@ -53,7 +53,7 @@ def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPat
             for key in swept:
                 present.remove(key)
                 del model[key]
-            assert set(keyspace.databases[0].keys) == present
+            assert set(keyspace.databases[0].copy_keys()) == present
             assert keyspace.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
     loaded = load_state(list(dump_state(keyspace)))
     assert loaded.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)

@@ -105,7 +105,7 @@ def test_commands_agree_with_a_model_and_a_reloaded_replica(size: int) -> None:
     call(keyspace, "RESPKV.SWEEP", 9_999)
     for key, hash_ in model.items():
         lasting = [entry for entry in hash_.values() if entry[1] == FOREVER]
-        assert len(keyspace.databases[0].values.get(key, b"")) == len(lasting)
+        assert len(keyspace.databases[0].get(key) or b"") == len(lasting)
     call(keyspace, "DEL", *model)
     assert keyspace.used_bytes() == Keyspace().used_bytes()
 

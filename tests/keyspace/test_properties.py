@@ -62,11 +62,13 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
     for database in keyspace.databases:
-        assert len(database.keys) == record_count(database.positions)
-        assert set(database.keys) == set(database.values)
-        assert all(database.positions.position(key) == at for at, key in enumerate(database.keys))
+        assert database.size() == record_count(database.key_index)
+        assert set(database.copy_keys()) == set(database.value_table)
+        assert all(
+            database.key_index.position(key) == at for at, key in enumerate(database.copy_keys())
+        )
         deadlines = database.deadlines
-        expiring = [at for at in range(len(database.keys)) if deadlines.at(at) >= 0]
+        expiring = [at for at in range(database.size()) if deadlines.at(at) >= 0]
         assert sorted(deadlines.in_order()) == expiring
         assert deadlines.count == len(expiring)
 

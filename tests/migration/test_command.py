@@ -50,7 +50,7 @@ def test_nothing_expires_until_the_import_ends():
         keyspace, 30_000, batch(b"1", b"2", "PERSIST kept", "HPERSIST hash FIELDS 1 a")
     )
     keyspace = applied(keyspace, 40_000, "RESPKV.IMPORT END key finished", "RESPKV.SWEEP 9")
-    assert sorted(keyspace.databases[0].keys) == [b"hash", b"kept"]
+    assert sorted(keyspace.databases[0].copy_keys()) == [b"hash", b"kept"]
 
 
 @pytest.mark.parametrize("rules", [b"~* +@admin +@read", b"~key +@all", b"~* +@all -flushall"])

@@ -20,7 +20,7 @@ def claimable_keys(keyspace: Keyspace, now_ms: int) -> list[tuple[int, bytes]]:
     )
     found: dict[tuple[int, bytes], None] = {}
     for db, key, name, min_idle_ms in waits:
-        stream = keyspace.databases[db].values.get(key) if db < len(keyspace.databases) else None
+        stream = keyspace.databases[db].get(key) if db < len(keyspace.databases) else None
         if keyspace.is_feed(key):
             stream = keyspace.feed.stream
         if (

@@ -54,9 +54,9 @@ class RdbWriter:
         """
         write = self._file.write
         for db, database in enumerate(keyspace.databases):
-            if database.keys:
+            if database.size():
                 write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
-            for key, value in database.values.items():
+            for key, value in database.iter_items():
                 deadline_ms = database.deadlines.get(key)
                 if has_only_expired_fields(value, now_ms):
                     continue

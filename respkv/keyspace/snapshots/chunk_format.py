@@ -23,7 +23,7 @@ The last three are written only where needed, so other dumps keep their old form
 database follow the order of its keys; deadlines follow the order of their buckets.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 from struct import Struct, pack, unpack_from
 from typing import Final
@@ -35,8 +35,7 @@ from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
-from respkv.keyspace.types.memory_estimate import KEY_BYTES
-from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.values import Container
 
 VERSION: Final = 1
 CHUNK_BYTES: Final = 64 << 10
@@ -128,12 +127,21 @@ def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
 
 
 def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
+    yield from key_chunks(db, database, database.iter_keys(), packer)
+    ordered = database.deadlines.in_order()
+    for start in range(0, len(ordered), CHUNK_DEADLINES):
+        yield _deadlines(db, ordered[start : start + CHUNK_DEADLINES], database)
+
+
+def key_chunks(
+    db: int, database: Database, wanted: Iterable[bytes], packer: Packer
+) -> Iterator[bytes]:
+    """Return the chunks of the `wanted` keys and their values, without deadlines."""
     keys: list[bytes] = []
     values: list[bytes | bytearray] = []
     size = 0
-    value_of = database.values
-    for key in database.keys:
-        value = value_of[key]
+    for key in wanted:
+        value = database.value_of(key)
         if not isinstance(value, Container) and not packer.is_long(value):
             keys.append(key)
             values.append(bytes(value) if isinstance(value, LongString) else value)
@@ -150,9 +158,6 @@ def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
     if keys:
         yield _strings(db, keys, values, packer)
-    ordered = database.deadlines.in_order()
-    for start in range(0, len(ordered), CHUNK_DEADLINES):
-        yield _deadlines(db, ordered[start : start + CHUNK_DEADLINES], database)
 
 
 class Reader:
@@ -184,7 +189,7 @@ class Reader:
             _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
             start = _CONTAINER.size + key_size
             value = load_container(type_code, chunk[start:], self._shared)
-            _append(databases[db], chunk[_CONTAINER.size : start], value)
+            databases[db].load(chunk[_CONTAINER.size : start], value)
         elif kind == b"D":
             _, db, count = _COUNTED.unpack_from(chunk)
             positions = unpack_from(f"<{count}I", chunk, _COUNTED.size)
@@ -196,7 +201,7 @@ class Reader:
             _, db, key_size = _LONG.unpack_from(chunk)
             start = _LONG.size + key_size
             long = unpack_long(chunk[start:], self._shared)
-            _append(databases[db], chunk[_LONG.size : start], long)
+            databases[db].load(chunk[_LONG.size : start], long)
         else:
             raise InvariantViolation(f"the snapshot has a chunk of unknown kind {kind!r}")
 
@@ -207,22 +212,11 @@ def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer
 
 def _read_strings(chunk: bytes, databases: list[Database], shared: list[bytes]) -> None:
     _, db, count = _COUNTED.unpack_from(chunk)
-    database = databases[db]
     parts = unpack_items(chunk, _COUNTED.size, 2 * count, shared)
-    keys = parts[:count]
-    database.positions.extend(keys)
-    database.values.update(zip(keys, parts[count:], strict=True))
-    database.used_bytes += sum(map(len, parts)) + KEY_BYTES * count
+    databases[db].load_strings(parts[:count], parts[count:])
 
 
 def _deadlines(db: int, positions: list[int], database: Database) -> bytes:
     count = len(positions)
     deadlines = [database.deadlines.at(position) for position in positions]
     return _COUNTED.pack(b"D", db, count) + pack(f"<{count}I{count}Q", *positions, *deadlines)
-
-
-def _append(database: Database, key: bytes, value: Value) -> None:
-    database.positions.append(key)
-    database.values[key] = value
-    database.used_bytes += KEY_BYTES + len(key)
-    database.count(key, value)

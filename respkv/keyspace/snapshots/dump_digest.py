@@ -8,9 +8,8 @@ serialized again. This works because the digest ends a chunk wherever the dump d
 from struct import Struct, unpack_from
 from typing import Final
 
-from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.chunk_format import Digest, digest_chunks
+from respkv.keyspace.snapshots.chunk_format import Digest, key_chunks
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.keyspace.strings.digests import PLAIN_BYTES_MAX, StringHasher
 from respkv.keyspace.strings.packed import REPLACED
@@ -26,7 +25,6 @@ class DumpDigest:
         self._keyspace = keyspace
         self._digest = Digest()
         self._hashes = StringHasher()
-        self._excerpt = Database()  # holds the keys of one chunk
         self._db = 0
         self._position = 0  # of the next chunk's first key
         self._has_parts = False
@@ -58,11 +56,7 @@ class DumpDigest:
         if is_verbatim:
             self._digest.add(chunk)
             return
-        database, excerpt = self._keyspace.databases[db], self._excerpt
-        for key in database.keys[first : first + count]:
-            excerpt.keys.append(key)
-            excerpt.values[key] = database.values[key]
-        for hashed in digest_chunks(db, excerpt, self._hashes):
+        database = self._keyspace.databases[db]
+        keys = database.copy_keys(first, first + count)
+        for hashed in key_chunks(db, database, keys, self._hashes):
             self._digest.add(hashed)
-        excerpt.keys.clear()
-        excerpt.values.clear()

@@ -179,7 +179,7 @@ def _keys_in_slot(session: Connection, cluster: ClusterService, slot: int) -> It
     led = [replica.keyspace for replica in session.node.reported_replicas()]
     if keyspace is None or keyspace not in led:
         return iter(())
-    return (key for key in keyspace.databases[0].keys if slot_of(key) == slot)
+    return (key for key in keyspace.databases[0].iter_keys() if slot_of(key) == slot)
 
 
 # --- leadership ----------------------------------------------------------------------------------

@@ -134,7 +134,7 @@ def _find(session: Connection, key: bytes) -> tuple[Keyspace, Value] | None:
     keyspace = _keyspace(session, key)
     value = None
     if keyspace is not None:
-        value = keyspace.databases[session.db].values.get(key)
+        value = keyspace.databases[session.db].get(key)
     return None if keyspace is None or value is None else (keyspace, value)
 
 
@@ -178,7 +178,7 @@ def _digest(session: Connection, argv: Argv) -> Reply:
         return [
             (key, value, database.deadlines.get(key) is not None)
             for database in [keyspace.databases[db] for keyspace in keyspaces]
-            for key, value in database.values.items()
+            for key, value in database.iter_items()
         ]
 
     return shown(dataset_digest(session.node.config["databases"], keys_of))
@@ -203,7 +203,7 @@ def _htstats(session: Connection, argv: Argv) -> Reply:
     if not 0 <= db < session.node.config["databases"]:
         raise CommandError(b"ERR Out of range database")
     databases = [replica.keyspace.databases[db] for replica in session.node.replicas()]
-    keys = sum([len(database.keys) for database in databases])
+    keys = sum([database.size() for database in databases])
     expires = sum([database.deadlines.count for database in databases])
     text = f"[Dictionary HT]\n number of elements: {keys}\n[Expires HT]\n"
     return Verbatim((text + f" number of elements: {expires}\n").encode())

@@ -49,7 +49,7 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
     }
     keys, overhead = 0, KEYSPACE_BYTES * len(node.replicas())
     for db in range(len(node.replicas()[0].keyspace.databases)):
-        count = sum([len(replica.keyspace.databases[db].keys) for replica in node.replicas()])
+        count = sum([replica.keyspace.databases[db].size() for replica in node.replicas()])
         if count:
             keys += count
             overhead += KEY_BYTES * count

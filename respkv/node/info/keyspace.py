@@ -18,7 +18,7 @@ def keyspace_fields(node: Node) -> dict[str, object]:
     total_ttl_ms: Counter[int] = Counter()
     for replica in node.reported_replicas():
         for number, db in enumerate(replica.keyspace.databases):
-            keys[number] += len(db.keys)
+            keys[number] += db.size()
     for number, count, ttls_ms in _sampled_ttls(node):
         expires[number] += count
         total_ttl_ms[number] += int(count * fmean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
@@ -48,7 +48,7 @@ def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
             deadlines = db.deadlines
             if not deadlines.count:
                 continue
-            positions = range(0, len(db.keys), len(db.keys) // wanted + 1)
+            positions = range(0, db.size(), db.size() // wanted + 1)
             found = [each for each in map(deadlines.at, positions) if each >= 0]
             found = found or [deadlines.get(key) or 0 for key in deadlines.earliest(wanted)]
             ttls_ms = [keyspace.to_unix_ms(each) - now_ms for each in found]

@@ -33,7 +33,7 @@ def slot_stats(replicas: list[Replica], partitions: int, argv: Argv) -> Reply:
         stop = min(query.slots.stop, first_slot(replica.partition + 1, partitions))
         if start < stop:
             slots += range(start, stop)
-            copies.append(replica.keyspace.databases[0].keys.copy())
+            copies.append(replica.keyspace.databases[0].copy_keys())
     return SteppedReply(_count(query, slots, copies), [*copies])
 
 

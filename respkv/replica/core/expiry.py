@@ -38,7 +38,7 @@ class Expirer:
         has_fields = False
         named: list[tuple[int, bytes]] = []
         for db, database in enumerate(keyspace.databases):
-            if database.keys and database.may_have_expired(now_ms):
+            if database.size() and database.may_have_expired(now_ms):
                 has_fields |= database.expiring_hashes().earliest_ms() < now_ms
                 if not has_past_window:
                     keys = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))

@@ -59,8 +59,8 @@ def change_snapshot(directory: Path, key: bytes, value: bytes) -> None:
         name = SnapshotName(path.name)
         keyspace = load_state(list(read_snapshot(fs, str(directory), path.name)))
         with contextlib.suppress(KeyError):
-            keyspace.databases[0].values[key]
-            keyspace.databases[0].values[key] = value
+            keyspace.databases[0].value_table[key]
+            keyspace.databases[0].value_table[key] = value
             writer = SnapshotWriter(fs, str(directory), name.partition, name.index, name.term)
             for chunk in dump_state(keyspace):
                 writer.write(chunk)

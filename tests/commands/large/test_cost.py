@@ -17,7 +17,7 @@ LARGE_BYTES = 20_000
 
 
 def used_bytes(ours: Ours, key: bytes) -> int:
-    value = ours.keyspace.databases[0].values.get(key)
+    value = ours.keyspace.databases[0].get(key)
     return 0 if value is None else unpacked_memory_of(key, value)
 
 
