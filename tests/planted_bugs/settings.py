@@ -8,7 +8,7 @@ BUGS = [
     PlantedBug(
         "snapshot forgets the shared options",
         "keyspace/snapshots/state.py",
-        [("keyspace.users, keyspace.settings)", "keyspace.users)")],
+        [('    _versioned(b"G", lambda keyspace: keyspace.settings),\n', "")],
         test=_TESTS + "test_restarts.py::test_snapshots_keep_the_options",
     ),
     PlantedBug(

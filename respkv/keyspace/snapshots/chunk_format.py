@@ -11,6 +11,7 @@ A chunk is one kind byte and a body, little endian throughout:
     imports    I  see `positions/imports.py`; omitted if nothing was imported since the last flush
     restore    B  see `positions/restore.py`; omitted if nothing was ever restored
     requests   R  see `positions/requests.py`; omitted if RESPKV.ONCE was never used
+    feed       E  see `types/feed.py`; omitted if the change feed was never on
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
     settings   G  see `cluster_wide/settings.py`; omitted if no option was ever shared

@@ -1,9 +1,10 @@
 """Dumps, loads and hashes the whole replicated state of a keyspace."""
 
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final, NamedTuple
 
 from respkv.errors import InvariantViolation
+from respkv.keyspace.cluster_wide.versioned import VersionedState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots import chunk_format
 from respkv.keyspace.strings.digests import StringHasher
@@ -43,20 +44,8 @@ def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
 
 def _first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     yield chunk_format.header(keyspace.now_ms, len(keyspace.databases), keyspace.counters)
-    if keyspace.clock_offset_ms:
-        yield chunk_format.clock_offset(keyspace.clock_offset_ms)
-    if keyspace.blocked.by_id:
-        yield keyspace.blocked.dump()
-    if keyspace.imports.is_used():
-        yield keyspace.imports.dump()
-    if keyspace.restore.run:
-        yield keyspace.restore.dump()
-    yield from keyspace.requests.dump()
-    if keyspace.feed.name:
-        yield from chunk_format.in_parts(keyspace.feed.dump(), chunk_format.PART_BYTES)
-    for state in (keyspace.libraries, keyspace.users, keyspace.settings):
-        if state.version:
-            yield from chunk_format.in_parts(state.dump(), chunk_format.PART_BYTES)
+    for section in SECTIONS:
+        yield from section.dump(keyspace)
 
 
 def load_state(chunks: Iterable[bytes]) -> Keyspace:
@@ -80,25 +69,8 @@ def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
             keyspace.counters = counters
             reader = chunk_format.Reader(keyspace.databases)
         elif joined := reader.join(chunk):
-            if joined[:1] == b"W":
-                keyspace.blocked.load(joined)
-            elif joined[:1] == b"I":
-                keyspace.imports.load(joined)
-                keyspace.watches_writes = bool(keyspace.imports.write_policy)
-            elif joined[:1] == b"B":
-                keyspace.restore.load(joined)
-            elif joined[:1] == b"R":
-                keyspace.requests.load(joined)
-            elif joined[:1] == b"E":
-                _load_feed(keyspace, joined)
-            elif joined[:1] == b"O":
-                keyspace.clock_offset_ms = chunk_format.read_clock_offset(joined)
-            elif joined[:1] == b"F":
-                keyspace.libraries.load(joined)
-            elif joined[:1] == b"U":
-                keyspace.users.load(joined)
-            elif joined[:1] == b"G":
-                keyspace.settings.load(joined)
+            if section := _SECTION_OF_TAG.get(joined[:1]):
+                section.load(keyspace, joined)
             else:
                 reader.read(joined)
         yield len(chunk)
@@ -107,8 +79,86 @@ def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
     return keyspace
 
 
+# --- the state outside the databases -------------------------------------------------------------
+
+
+class Section(NamedTuple):
+    """One piece of replicated state outside the databases.
+
+    `dump` returns chunks that begin with `tag`, and `load` gets each of them, with its parts joined.
+    State that was never used has no chunk, so that older releases can load the snapshot and compute
+    the same digest.
+    """
+
+    tag: bytes
+    dump: Callable[[Keyspace], Iterable[bytes]]
+    load: Callable[[Keyspace, bytes], None]
+
+
+def _dump_clock_offset(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.clock_offset_ms:
+        yield chunk_format.clock_offset(keyspace.clock_offset_ms)
+
+
+def _load_clock_offset(keyspace: Keyspace, chunk: bytes) -> None:
+    keyspace.clock_offset_ms = chunk_format.read_clock_offset(chunk)
+
+
+def _dump_blocked(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.blocked.by_id:
+        yield keyspace.blocked.dump()
+
+
+def _dump_imports(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.imports.is_used():
+        yield keyspace.imports.dump()
+
+
+def _load_imports(keyspace: Keyspace, chunk: bytes) -> None:
+    keyspace.imports.load(chunk)
+    keyspace.watches_writes = bool(keyspace.imports.write_policy)
+
+
+def _dump_restore(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.restore.run:
+        yield keyspace.restore.dump()
+
+
+def _dump_requests(keyspace: Keyspace) -> Iterator[bytes]:
+    return keyspace.requests.dump()
+
+
+def _dump_feed(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.feed.name:
+        yield from chunk_format.in_parts(keyspace.feed.dump(), chunk_format.PART_BYTES)
+
+
 def _load_feed(keyspace: Keyspace, chunk: bytes) -> None:
     keyspace.feed.load(chunk)
     keyspace.has_feed = keyspace.feed.keep > 0
     for call in keyspace.blocked.by_id.values():  # their chunk comes first
         keyspace.feed.note_blocked(call.db, call.keys)
+
+
+def _versioned(tag: bytes, state_of: Callable[[Keyspace], VersionedState]) -> Section:
+    def dump(keyspace: Keyspace) -> Iterator[bytes]:
+        state = state_of(keyspace)
+        if state.version:
+            yield from chunk_format.in_parts(state.dump(), chunk_format.PART_BYTES)
+
+    return Section(tag, dump, lambda keyspace, chunk: state_of(keyspace).load(chunk))
+
+
+# In the order of their chunks, on which the digest depends. `chunk_format.py` lists all tags.
+SECTIONS: Final = (
+    Section(b"O", _dump_clock_offset, _load_clock_offset),
+    Section(b"W", _dump_blocked, lambda keyspace, chunk: keyspace.blocked.load(chunk)),
+    Section(b"I", _dump_imports, _load_imports),
+    Section(b"B", _dump_restore, lambda keyspace, chunk: keyspace.restore.load(chunk)),
+    Section(b"R", _dump_requests, lambda keyspace, chunk: keyspace.requests.load(chunk)),
+    Section(b"E", _dump_feed, _load_feed),
+    _versioned(b"F", lambda keyspace: keyspace.libraries),
+    _versioned(b"U", lambda keyspace: keyspace.users),
+    _versioned(b"G", lambda keyspace: keyspace.settings),
+)
+_SECTION_OF_TAG: Final = {section.tag: section for section in SECTIONS}
