@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from respkv.semantics import SEMANTICS
+
 COMMANDS: Final = 0  # payload is RESP commands, starting in database 0
 NOOP: Final = 1  # a new leader's empty first entry, which commits older terms (Raft paper, 8)
 
@@ -10,14 +12,6 @@ CONFIGURATION: Final = 2  # a membership change (consensus/configuration.py)
 VOID: Final = 3  # payload: the index of an earlier entry that every replica must skip
 
 FORWARDED: Final = 4  # commands forwarded by a follower; the payload starts with their origin
-
-# The semantics version fixes the behavior of logged commands, and the formats that a cluster's
-# nodes store and exchange; see "Semantics" in replica/DESIGN.md. This is the newest supported
-# version.
-SEMANTICS: Final = 6
-DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
-VOID_SEMANTICS: Final = 4  # all members understand VOID entries
-CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
 
 
 class Entry:

@@ -18,6 +18,7 @@ ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "respkv"
 
 ROWS = {
+    "semantics": -1,
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
     "client": 1, "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
@@ -188,6 +189,12 @@ def test_only_the_storage_touches_the_tables_of_a_database() -> None:
     access = re.compile(r"\.(?:value_table|key_index)\b(?! import)")
     found = {name_of(path) for path in modules() if access.search(path.read_text())}
     assert found == {f"respkv.keyspace.{name}" for name in ("database", "keyspace", "lazyfree")}
+
+
+def test_semantics_versions_are_defined_in_one_module() -> None:
+    definition = re.compile(r"^\w*SEMANTICS\b.* = \d", re.MULTILINE)
+    found = [name_of(path) for path in modules() if definition.search(path.read_text())]
+    assert found == ["respkv.semantics"]
 
 
 def test_every_module_says_what_it_is_for() -> None:

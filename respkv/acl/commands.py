@@ -7,14 +7,13 @@ from respkv.acl.newer_commands import name_newer_commands, without_newer_command
 from respkv.acl.selector import BadRule
 from respkv.acl.user import Unmatched, User, joined_selectors
 from respkv.commands.common.effects import run_logged
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import HOST_DEPENDENT, INTERNAL, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
+from respkv.semantics import ACL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 
-SEMANTICS: Final = 4  # older releases have no ACL users
 NEED_UPGRADE: Final = (
     b"ERR ACL users are not supported by the previous release: upgrade all nodes, then run "
     b"'respkv cluster upgrade'"
@@ -32,7 +31,7 @@ _FLAGS: Final = WRITE | INTERNAL | HOST_DEPENDENT
 
 def upgrade_error(argv: Argv, semantics: int) -> bytes:
     """Return the error if one of these commands needs newer semantics; otherwise empty bytes."""
-    if semantics < SEMANTICS:
+    if semantics < ACL_SEMANTICS:
         return NEED_UPGRADE
     if semantics < NEWER_COMMANDS_SEMANTICS and name_newer_commands(argv[2:]):
         return NAMES_NEWER_COMMAND
@@ -40,7 +39,7 @@ def upgrade_error(argv: Argv, semantics: int) -> bytes:
 
 
 def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
-    if keyspace.semantics < SEMANTICS:
+    if keyspace.semantics < ACL_SEMANTICS:
         raise CommandError(NEED_UPGRADE)
     if items:
         version = b"%d" % (keyspace.users.version + 1)

@@ -20,8 +20,8 @@ from respkv.cluster.signing import Signer
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links
 from respkv.config import Config
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.errors import CommandError
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 STATUS: Final = b"STATUS"
 PROPOSE: Final = b"GENESIS"

@@ -11,7 +11,7 @@ from hashlib import blake2b
 from typing import Any
 
 from respkv.cluster.ring import RingNode, place
-from respkv.entry import DEFAULT_SEMANTICS
+from respkv.semantics import DEFAULT_SEMANTICS
 
 FORMAT = 1
 REPLICATED_FORMAT = 2  # FORMAT plus the field `databases`

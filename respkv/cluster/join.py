@@ -14,8 +14,8 @@ from respkv.cluster.replacements import MemberList, decode_replacements, encode_
 from respkv.cluster.signing import Sign
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.topology import Topology, first_topology
-from respkv.entry import DEFAULT_SEMANTICS
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
+from respkv.semantics import DEFAULT_SEMANTICS
 
 JOINED: Final = b"JOINED"  # request kind under which a member signs its reply to JOIN
 FIELDS: Final = 3  # in that reply

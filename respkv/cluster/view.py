@@ -8,12 +8,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from respkv.config import Config
-from respkv.entry import SEMANTICS
 from respkv.keyspace.slots import SLOTS
+from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
-KEY_REPORTER_SEMANTICS: Final = 4  # a fixed node reports each partition's keys, not its leader
 
 
 class NodeInfo:

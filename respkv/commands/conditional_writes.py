@@ -2,7 +2,6 @@
 
 from respkv.commands.arguments import INT32_MAX, int64_or_none, lookup_string
 from respkv.commands.common.conditions import COMPARISONS, digest_of, satisfies
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.strings import StringOptions, store_string
 from respkv.commands.table import DENYOOM, FAST, FREES, READONLY, WRITE, Argv, command
@@ -10,6 +9,7 @@ from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import Container
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 
 @command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO access",

@@ -5,12 +5,12 @@ from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, lookup_string
 from respkv.commands.common import long_double
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.strings import TIME_OPTIONS, parse_deadline
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, IncrementNotFinite, NotAFloat
 from respkv.keyspace.event_classes import GENERIC, STRING
 from respkv.keyspace.keyspace import Keyspace
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import DoubleText, Reply
 
 Number = int | Fraction

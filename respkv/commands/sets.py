@@ -12,7 +12,6 @@ from respkv.commands.common.incremental_algebra import (
 )
 from respkv.commands.common.random_picks import parse_picks, pick, picks
 from respkv.commands.common.scan_options import scan_options
-from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     DENYOOM,
@@ -31,6 +30,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.packed.set import PackedSet, new_packed_set
 from respkv.keyspace.types.set import Set, all_integers
+from respkv.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.wire.reply import Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
 

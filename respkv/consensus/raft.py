@@ -30,8 +30,9 @@ from respkv.consensus.messages import (
 from respkv.consensus.progress import Progress
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
-from respkv.entry import COMMANDS, CONFIGURATION, NOOP, SEMANTICS, VOID, Entry
+from respkv.entry import COMMANDS, CONFIGURATION, NOOP, VOID, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation, NotLeader, NotReady
+from respkv.semantics import SEMANTICS
 
 FOLLOWER: Final = 0
 PRE_CANDIDATE: Final = 1

@@ -20,8 +20,6 @@ _HEADER: Final = Struct("<sQI")
 _CALL: Final = Struct("<QIIII?")
 _CALLER: Final = Struct("<QB")  # deadline, token length
 
-CALLER_SEMANTICS: Final = 5  # from this version on, blocked calls have a deadline and a token
-
 
 class BlockedCall:
     """A blocked call: `argv` runs when one of `keys` in database `db` is ready.

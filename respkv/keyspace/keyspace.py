@@ -10,7 +10,6 @@ from typing import Any, Final
 from zlib import crc32
 
 from respkv.clock import SeededRng, seed_of, shifted_ms
-from respkv.entry import SEMANTICS
 from respkv.errors import LogTimeBehind
 from respkv.keyspace import packing
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
@@ -39,13 +38,12 @@ from respkv.keyspace.types.memory_estimate import (
     KEYSPACE_BYTES,
 )
 from respkv.keyspace.types.values import Container, Value
-
-# From this version on, a flush or swap bumps only the affected keys' counters, not all counters.
-FLUSH_PER_KEY_SEMANTICS: Final = 2
-# From this version on, WATCH compares deadlines, and removing an expired key is not a change.
-WATCH_EXPIRY_SEMANTICS: Final = 4
-# From this version on, a write expires a key before it replaces it, and RESPKV.EXPIRE exists.
-PROMPT_EXPIRY_SEMANTICS: Final = 5
+from respkv.semantics import (
+    FLUSH_PER_KEY_SEMANTICS,
+    PROMPT_EXPIRY_SEMANTICS,
+    SEMANTICS,
+    WATCH_EXPIRY_SEMANTICS,
+)
 
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
 SEEN_EXPIRED_MAX: Final = 500

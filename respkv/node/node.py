@@ -15,7 +15,6 @@ from respkv.commands.table import (
 )
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
-from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function, Libraries
 from respkv.keyspace.command_stats import CommandStats
@@ -61,6 +60,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.scripts.cache import ScriptCache
 from respkv.scripts.preemption import Run
+from respkv.semantics import SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 

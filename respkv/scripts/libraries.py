@@ -13,9 +13,9 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.functions import load_libraries
 from respkv.scripts.engine import engine
 from respkv.scripts.shebang import library_name_of
+from respkv.semantics import FUNCTIONS_SEMANTICS
 
 CLUSTER_BYTES_MAX: Final = 32 << 20  # all libraries must fit in one log entry of each partition
-SEMANTICS: Final = 4  # older releases have no functions
 NEED_UPGRADE: Final = (
     b"ERR functions are not supported by the previous release: upgrade all nodes, then run "
     b"'respkv cluster upgrade'"
@@ -28,7 +28,7 @@ def change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> None:
     Raises:
         CommandError: other nodes may not support functions, or the libraries would be too large.
     """
-    if keyspace.semantics < SEMANTICS:
+    if keyspace.semantics < FUNCTIONS_SEMANTICS:
         raise CommandError(NEED_UPGRADE)
     size = sum(map(len, items)) + (keyspace.libraries.bytes if action == PUT else 0)
     if keyspace.limits.in_cluster and size > CLUSTER_BYTES_MAX:

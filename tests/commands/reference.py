@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
-from respkv.entry import SEMANTICS, Entry
+from respkv.entry import Entry
 from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
@@ -19,6 +19,7 @@ from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.replica.apply.replay import apply_entry
 from respkv.scripts.preemption import Run
+from respkv.semantics import SEMANTICS
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess

@@ -14,7 +14,7 @@ from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.topology import Topology
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
-from respkv.node.cluster.early_replacement import METADATA_SEMANTICS
+from respkv.semantics import METADATA_SEMANTICS
 from tests.harness.client import RawClient, Word
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 

@@ -4,11 +4,11 @@ import random
 
 import pytest
 
-from respkv.entry import SEMANTICS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import in_parts
 from respkv.keyspace.snapshots.dump_digest import DumpDigest
 from respkv.keyspace.snapshots.state import dump_state, state_digest
+from respkv.semantics import SEMANTICS
 from tests.keyspace.test_shared_strings import MIB, run
 
 SIZES = {0: 5, 10: 200, 64: 50, 512: 50, 513: 1, 70_000: 0.3, MIB: 0.1, MIB + 1: 0.1}  # weights

@@ -4,7 +4,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.network.peer.handshake import (
     NONCE_BYTES,
     REASONS,
@@ -18,6 +17,7 @@ from respkv.network.peer.handshake import (
     WrongSecret,
     WrongVersion,
 )
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 SECRET = b"correct horse"
 

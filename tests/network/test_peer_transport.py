@@ -11,7 +11,7 @@ import pytest
 import uvloop
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
-from respkv.entry import SEMANTICS, Entry
+from respkv.entry import Entry
 from respkv.network.peer import protocol
 from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
@@ -19,6 +19,7 @@ from respkv.network.peer.send_queue import CHUNK, MESSAGES, PeerQueue, message_b
 from respkv.network.peer.transport import UNAUTHENTICATED_MAX, PeerNetwork
 from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
+from respkv.semantics import SEMANTICS
 from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
 
 HOST = "127.0.0.1"

@@ -20,8 +20,8 @@ from typing import Any, Final
 
 from respkv.clock import SeededRng
 from respkv.commands.table import Argv, keys_of, resolve
-from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
+from respkv.semantics import FUNCTIONS_SEMANTICS, SEMANTICS
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import LocalCluster, replies_of
@@ -49,7 +49,6 @@ LARGE: Final = """
     SORT {}ids BY nosort GET {}text STORE {}texts
     SETRANGE {}long 2000000 end
 """
-FUNCTIONS_SEMANTICS: Final = 4
 LIBRARY: Final = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local")
 

@@ -10,8 +10,8 @@ import sys
 from collections.abc import Callable
 
 from respkv.cluster.join import Answer
-from respkv.entry import SEMANTICS
 from respkv.errors import NeedsUpgrade
+from respkv.semantics import SEMANTICS
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
 from tests.simulation.data import DataCluster

@@ -29,8 +29,9 @@ from respkv.backup.objects import NewerFormat, read_object, read_objects
 from respkv.backup.progress import progress_bar
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time
-from respkv.entry import SEMANTICS, Entry
+from respkv.entry import Entry
 from respkv.log.entry_block import unpack_block
+from respkv.semantics import SEMANTICS
 
 
 class Spool:

@@ -14,8 +14,9 @@ from respkv.commands.arguments import INT64_MAX, int64_or_none
 from respkv.commands.common import long_double
 from respkv.commands.table import BLOCKING, INTERNAL, WRITE, Argv, Command, command
 from respkv.errors import CommandError, NotAFloat, Unblocked
-from respkv.keyspace.blocked import CALLER_SEMANTICS, BlockedCall
+from respkv.keyspace.blocked import BlockedCall
 from respkv.keyspace.keyspace import Keyspace
+from respkv.semantics import CALLER_SEMANTICS
 from respkv.wire.reply import NULL_ARRAY, Reply
 
 # (keyspace, argv of the blocked call, ready key) -> reply, or NOT_SERVED if nothing was changed.

@@ -13,7 +13,6 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scan_options import ScanOptions
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.scan import scan_incrementally
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
@@ -21,6 +20,7 @@ from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
 from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS

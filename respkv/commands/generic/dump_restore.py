@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS, accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadDataFormat, BadPayload, BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
@@ -13,6 +13,7 @@ from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
 from respkv.keyspace.rdb.payload import body_bytes, version_of
 from respkv.keyspace.rdb.values import STREAM_2, Neutral, load_value, payload_of
 from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 
 FREQUENCY_MAX: Final = 255

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import (
     ADMIN,
     CONNECTION,
@@ -33,13 +32,13 @@ from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.semantics import FENCING_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run
 
 CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
 POSITION_ERROR: Final = b"POSITION the import is at another position"
-FENCING_SEMANTICS: Final = 6
 _NOT_EMPTY: Final = b"NOTEMPTY an import cannot begin in a partition that has keys"
 _FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 

@@ -33,10 +33,10 @@ from respkv.errors import (
 )
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.restore import FINISHED, TEMPORARY_PREFIX, RestoreState
+from respkv.semantics import RESTORE_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import RequestParser
 
-RESTORE_SEMANTICS: Final = 6
 _FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 _SUPERSEDED: Final = b"FENCED another respkv restore has taken over the target"
 _IMPORTING: Final = (

@@ -6,7 +6,6 @@ Where Redis and Valkey differ in a reply or an event, these follow Valkey.
 from functools import partial
 from typing import Final
 
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.expire import condition_holds, parse_conditions
 from respkv.commands.hashes.basic import lookup_any_hash, lookup_for_update, set_fields
 from respkv.commands.hashes.options import (
@@ -23,6 +22,7 @@ from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 # The replies for one field.
 NO_FIELD: Final = -2

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.cluster_scan import tag_of
 from respkv.commands.streams.ids import format_id
 from respkv.commands.table import (
@@ -30,9 +29,9 @@ from respkv.keyspace.slots import SLOTS
 from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.keyspace.types.sorted_ids import SortedIds
 from respkv.keyspace.types.stream import Stream
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS, TRIM_SEMANTICS
 from respkv.wire.reply import OK, Reply
 
-TRIM_SEMANTICS: Final = 6
 PREFIXES_MAX: Final = 100  # each change is compared with all of them
 _TURNED_OFF: Final = (
     b"FEEDGAP the change feed was turned off. Turn it on with 'respkv feed on', and read the keys "

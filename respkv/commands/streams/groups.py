@@ -1,7 +1,6 @@
 """Consumer groups: XGROUP and XACK."""
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.feed import group_start
 from respkv.commands.streams.ids import lookup_stream, parse_any_id, parse_id
@@ -11,6 +10,7 @@ from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import UNKNOWN, Consumer, Group
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 
 container("XGROUP", group="stream")

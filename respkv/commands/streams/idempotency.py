@@ -6,13 +6,13 @@ from typing import Final
 from xxhash import xxh3_128_intdigest
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.streams.ids import existing_stream, parse_id
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_producers import DURATION_MAX_S, MAXSIZE_MAX, Producers, Record
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 
 _WORD: Final = 1 << 64

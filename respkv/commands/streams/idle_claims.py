@@ -4,11 +4,11 @@ No command marks that moment, and only a log entry may serve a blocked call. The
 asks `claimable_keys` once a tick, and logs RESPKV.WAKE for each result.
 """
 
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.streams.reads import blocked_claim
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Stream
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 
 def claimable_keys(keyspace: Keyspace, now_ms: int) -> list[tuple[int, bytes]]:

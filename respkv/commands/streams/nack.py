@@ -3,13 +3,13 @@
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.streams.ids import parse_id
 from respkv.commands.streams.pending import stream_and_group
 from respkv.commands.table import FAST, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream_groups import DELIVERIES_MAX, Delivery
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 _COUNT_CHANGES: Final = {b"SILENT": -1, b"FAIL": 0, b"FATAL": DELIVERIES_MAX}
 

@@ -9,7 +9,6 @@ from bisect import bisect_right
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.streams.ids import lookup_stream, parse_id
 from respkv.commands.table import FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
@@ -18,6 +17,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_groups import Group, hashed_id
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 KEEPREF: Final = b"KEEPREF"
 DELREF: Final = b"DELREF"

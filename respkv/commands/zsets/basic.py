@@ -6,11 +6,7 @@ from typing import Final, cast
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
-from respkv.commands.common.semantics import (
-    BULK_REMOVAL_SEMANTICS,
-    NEWER_COMMANDS_SEMANTICS,
-    accepts_newer_option,
-)
+from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -19,6 +15,7 @@ from respkv.keyspace.packed.zset import PackedZSet, new_packed_zset
 from respkv.keyspace.types.indexed_set import BULK
 from respkv.keyspace.types.zset import ZSet
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
+from respkv.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.digits import short_number
 from respkv.wire.reply import NULL_ARRAY, Pairs, Reply, format_double
 

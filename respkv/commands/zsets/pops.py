@@ -9,7 +9,6 @@ from respkv.commands.common.blocking import (
     serves,
 )
 from respkv.commands.common.mpop import MultiPopOptions
-from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
@@ -18,6 +17,7 @@ from respkv.keyspace.event_classes import SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.zset import ZSet
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
+from respkv.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.wire.reply import NULL_ARRAY, Pairs, Reply
 
 

@@ -4,7 +4,6 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
-from respkv.commands.common.semantics import LEX_SCAN_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, remove_ranks
@@ -15,6 +14,7 @@ from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.packed.zset import PackedZSet
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset_index import Entry
+from respkv.semantics import LEX_SCAN_SEMANTICS
 from respkv.wire.reply import Pairs, Reply
 
 # Kinds of range. ZRANGE and ZRANGESTORE start as ANY, and their options decide.

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, Final
 from respkv.errors import CommandError
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.semantics import USER_QUOTA_SEMANTICS
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
-USER_QUOTA_SEMANTICS: Final = 6  # before it, all records and replies share one limit
 KEPT_MS: Final = 3_600_000  # after the client's last command
 BYTES_MAX: Final = 32 << 20  # of a user's records, and as much again of its large replies
 LARGE_BYTES: Final = 4_096  # the replies of a record are large if together they exceed this

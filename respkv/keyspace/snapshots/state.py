@@ -9,9 +9,8 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots import chunk_format
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
+from respkv.semantics import SHARED_STRINGS_SEMANTICS
 from respkv.steps import Steps, finish
-
-SHARED_STRINGS_SEMANTICS: Final = 4  # from this version on, snapshots may have T and L chunks
 
 
 def state_digest(keyspace: Keyspace) -> bytes:

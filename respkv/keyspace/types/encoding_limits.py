@@ -6,7 +6,7 @@ They do not affect respkv's own layout: they are node-local options, not replica
 from collections.abc import Callable
 from typing import Final
 
-from respkv.entry import SEMANTICS
+from respkv.semantics import SEMANTICS
 
 
 class Limits:

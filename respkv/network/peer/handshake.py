@@ -27,7 +27,7 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import ClassVar, Final
 
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 NONCE_BYTES: Final = 32
 _ID_BYTES_MAX: Final = 255

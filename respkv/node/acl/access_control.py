@@ -17,7 +17,6 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import DEFAULT, User, hash_of, literal_rules, user_of
 from respkv.acl.without_quorum import allowed_without_quorum
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
@@ -35,6 +34,7 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
 from respkv.replica.principal import NEVER_RECHECKED, Principal
 from respkv.replica.replica import Replica
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 
 logger = logging.getLogger("respkv")

@@ -3,12 +3,12 @@
 from collections.abc import Callable
 from typing import Final
 
-from respkv.acl.commands import SEMANTICS
 from respkv.cluster.view import ClusterView
 from respkv.errors import LeadersChanged
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
+from respkv.semantics import ACL_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
@@ -35,7 +35,7 @@ class AclSync:
 
     def notify_peers(self, then: Callable[[], None]) -> None:
         """Make the reachable peers load the current ACL, and then call `then`."""
-        others = self._view.reachable_peers() if self._view.semantics >= SEMANTICS else []
+        others = self._view.reachable_peers() if self._view.semantics >= ACL_SEMANTICS else []
         self._calls.call(others, [REFRESH_USERS], lambda _: then())
 
     def confirm(self, done: Callable[[bool], None]) -> None:
@@ -44,7 +44,9 @@ class AclSync:
         A new node may wait a long time for its first replica.
         """
         node, view = self._node, self._view
-        if view.semantics < SEMANTICS:  # the log holds no users, and peers may not know this RPC
+        if (
+            view.semantics < ACL_SEMANTICS
+        ):  # the log holds no users, and peers may not know this RPC
             done(not node.loading)
             return
         if any([replica.applied_index for replica in node.replicas()]):

@@ -5,11 +5,11 @@ from functools import partial
 from typing import Final
 
 from respkv.cluster.view import ClusterView
-from respkv.entry import CLOCK_OFFSET_SEMANTICS
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.replica.cluster_time import SKEW_MAX_MS
 from respkv.replica.core.log_clock import SLEW_MAX_MS
+from respkv.semantics import CLOCK_OFFSET_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 

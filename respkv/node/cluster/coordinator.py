@@ -54,7 +54,7 @@ from respkv.node.cluster.metadata_group import MetadataGroup
 from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.relocation import Relocation
 from respkv.node.cluster.rollback_guard import REMOVED, REPORT, RollbackGuard
-from respkv.node.cluster.settings_sync import SETTINGS_SEMANTICS, SettingsSync
+from respkv.node.cluster.settings_sync import SettingsSync
 from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
 from respkv.node.cluster_service import Follower, Link, PublishCounters, SettingsChange
 from respkv.node.multiraft.cluster_file import Membership
@@ -67,6 +67,7 @@ from respkv.node.routing.router import ClusterRouter
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.semantics import SETTINGS_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.run import Argv
 

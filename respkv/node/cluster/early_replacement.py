@@ -25,9 +25,9 @@ from respkv.node.cluster.metadata_group import MetadataGroup, find_successor
 from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
+from respkv.semantics import METADATA_SEMANTICS
 
 DECIDING_PARTITION: Final = 0  # the partition whose log records which node replaces which
-METADATA_SEMANTICS: Final = 4  # the first semantics with a metadata group
 
 
 class EarlyReplacement:

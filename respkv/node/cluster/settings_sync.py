@@ -20,10 +20,10 @@ from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.propagation import SOURCE_PARTITION
 from respkv.node.shared_settings import PASSWORD
+from respkv.semantics import SETTINGS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
-SETTINGS_SEMANTICS: Final = 5
 EXCHANGE: Final = b"SETTINGS"  # arguments: the sender's report and a password; reply: a report
 RETRY_SECONDS: Final = 0.05  # while there is no leader
 EDIT_RETRY_MS: Final = 1_000

@@ -14,10 +14,10 @@ from respkv import __version__
 from respkv.cluster.initial_cluster import Member
 from respkv.cluster.view import ClusterView
 from respkv.config.tokenizer import to_bytes
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.errors import CommandError
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.multiraft.cluster_file import Membership
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 logger = logging.getLogger("respkv")
 

@@ -6,7 +6,6 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import parse_timeout_ms
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -25,6 +24,7 @@ from respkv.node.clients.wait_aof import FsyncWait, parse_waitaof
 from respkv.node.commands.client_unblock import UnblockRequest
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, VARIES, command
 from respkv.errors import CommandError, NeedsUpgrade
 from respkv.node.clients.client_filters import ClientFilters
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.session import Session
 from respkv.node.frontend.connection import Connection
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

@@ -5,7 +5,6 @@ from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -25,6 +24,7 @@ from respkv.node.commands import cluster_replies as replies
 from respkv.node.frontend.connection import Connection
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.stats.slot_stats import slot_stats
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

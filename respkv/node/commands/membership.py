@@ -25,13 +25,13 @@ from respkv.errors import ClusterDisabled, CommandError
 from respkv.keyspace.slots import slot_of
 from respkv.network.listener import check_can_listen
 from respkv.node.cluster.coordinator import ClusterCoordinator
-from respkv.node.cluster.early_replacement import METADATA_SEMANTICS
 from respkv.node.cluster.status import members_status, rebalance_plan, replacement_status
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.commands.cluster import cluster_of
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.option_warnings import is_loopback, warn_of_empty_secret
+from respkv.semantics import METADATA_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 
 _CHANGES: Final = CONNECTION | STALE | ADMIN | NO_ASYNC_LOADING

@@ -4,7 +4,6 @@ EVAL and the other subcommands of FUNCTION are in `respkv.scripts`.
 """
 
 from respkv.acl.visibility import stats_shown_to
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ALLOW_BUSY,
@@ -19,6 +18,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.node.frontend.connection import Connection
 from respkv.replica.admission import busy_error_line
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

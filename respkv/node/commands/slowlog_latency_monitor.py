@@ -4,7 +4,6 @@ import time
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -21,6 +20,7 @@ from respkv.keyspace.command_stats import MICROSECOND, SECOND, CommandTimes, buc
 from respkv.node.frontend.connection import Connection
 from respkv.node.stats.latency import graph, report
 from respkv.node.stats.slowlog import SLOW, CommandLog
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, MapReply, Reply, Verbatim
 from respkv.wire.run import Argv
 

@@ -7,7 +7,6 @@ from respkv.acl.prepared import PreparedPermissions
 from respkv.acl.user import DEFAULT, User
 from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.feed import check_stream_name
 from respkv.commands.table import (
@@ -43,6 +42,7 @@ from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, is_error
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS

@@ -31,9 +31,9 @@ from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.replica.batch import select_in_transaction
-from respkv.replica.protocol.forward import SESSION_SEMANTICS
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts
+from respkv.semantics import SESSION_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 

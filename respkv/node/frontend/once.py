@@ -5,7 +5,6 @@ from typing import Final
 
 from respkv.acl.user import DEFAULT
 from respkv.commands.common.blocking import is_blocking
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.generic.once import NOTE_COMMAND, checksum_of, once, revived
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.key_specs import KeySpec
@@ -35,6 +34,7 @@ from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.admission import OUT_OF_MEMORY
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 

@@ -29,6 +29,7 @@ from respkv.keyspace.positions.requests import serialize
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
+from respkv.semantics import PIPELINE_SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run, encode_command
 
@@ -36,7 +37,6 @@ NOT_SIMPLE: Final = (
     ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI | SPECULATIVE
 )
 BYTES_MAX: Final = 1 << 20
-PIPELINE_SEMANTICS: Final = 6  # before it, RESPKV.REPLY does not return a stored reply
 
 
 def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, raw: bytes) -> None:

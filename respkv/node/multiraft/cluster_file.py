@@ -18,10 +18,10 @@ from respkv.cluster.runs import RUNS_MAX, Position, decode_positions
 from respkv.cluster.topology import Topology, first_topology
 from respkv.cluster.view import is_multi_node
 from respkv.config import Config
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.errors import InvariantViolation
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 FILE: Final = "cluster"
 _FORMAT: Final = 2  # format 1 lacks replacements, starts and peers

@@ -11,11 +11,11 @@ from typing import Final
 from respkv.errors import CommandError
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
+from respkv.semantics import FAILOVER_SEMANTICS
 from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
-SEMANTICS: Final = 5  # older releases do not know the node RPC
 REQUEST: Final = b"FAILOVER-IN-TERM"
 ATTEMPT_TICKS: Final = 10  # ticks spent on one follower
 FAILOVER_TICKS: Final = 50  # after this the leader gives up, and stays
@@ -57,7 +57,7 @@ class ManualFailover:
             raise CommandError(NO_CANDIDATE)
         if leader == view.own_number:
             self._begin_transfer()
-        elif view.semantics < SEMANTICS:
+        elif view.semantics < FAILOVER_SEMANTICS:
             raise CommandError(NEED_UPGRADE)
         else:
             self._term, self._ticks, self._candidates = raft.term, 0, []

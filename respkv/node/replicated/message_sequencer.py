@@ -15,8 +15,8 @@ from respkv.consensus.raft import LEADER
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Publisher
 from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
-from respkv.replica.protocol.forward import SESSION_SEMANTICS
 from respkv.replica.replica import Replica
+from respkv.semantics import SESSION_SEMANTICS
 
 # Between nodes, a channel has a prefix. Its first byte is one of these kinds.
 REQUEST: Final = b"r"  # to the leader; the last field is the sender's oldest pending message

@@ -16,11 +16,11 @@ from respkv.errors import CommandError, LeadersChanged
 from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
+from respkv.semantics import LEADER_RPC_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, encode_command
 
-LEADER_RPC_SEMANTICS: Final = 4  # the first semantics in which nodes support these RPCs
 CHANGE: Final = b"CHANGE-EVERYWHERE"
 TIMEOUT_MS: Final = 5_000  # for the leader to reply and the local replica to catch up
 

@@ -17,7 +17,8 @@ from respkv.node.clients.internal_client import InternalClient
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
-from respkv.scripts.libraries import NEED_UPGRADE, SEMANTICS, names_changed, sources_of
+from respkv.scripts.libraries import NEED_UPGRADE, names_changed, sources_of
+from respkv.semantics import FUNCTIONS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -251,7 +252,7 @@ class LibraryPropagator(Propagator):
 
     def submit_command(self, argv: Argv, client: Client) -> None:
         """Apply a client's FUNCTION command cluster-wide, and reply as Redis does."""
-        if self._view.semantics < SEMANTICS:
+        if self._view.semantics < FUNCTIONS_SEMANTICS:
             client.reply(CommandError(NEED_UPGRADE))
             return
         subcommand, names = argv[1].upper(), names_changed(argv)

@@ -28,7 +28,7 @@ from respkv.node.clients.session import Session
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.keys_fan_out import KeysReplyBuilder, keys_of_partition
-from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderRpc
+from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
@@ -36,6 +36,7 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
+from respkv.semantics import LEADER_RPC_SEMANTICS
 from respkv.wire.reply import Reply, is_error
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import encode_or_begin

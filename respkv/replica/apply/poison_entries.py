@@ -10,8 +10,9 @@ import logging
 from typing import Final
 
 from respkv.consensus.raft import LEADER, Raft
-from respkv.entry import VOID, VOID_SEMANTICS, Entry
+from respkv.entry import VOID, Entry
 from respkv.log.apply_marks import CRASHES, POISON_INDEX, no_marks
+from respkv.semantics import VOID_SEMANTICS
 
 logger = logging.getLogger("respkv")
 

@@ -9,7 +9,7 @@ from operator import length_hint
 from typing import Final
 
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
-from respkv.entry import COMMANDS, FORWARDED, SEMANTICS, Entry
+from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.effects_log import read_watched
@@ -20,6 +20,7 @@ from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
+from respkv.semantics import SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run
 

@@ -5,8 +5,6 @@ argument, and never store it. The server freezes its heap and runs no full garba
 reference cycle would keep the keyspace of a deleted replica in memory for ever.
 """
 
-from typing import Final
-
 from respkv.commands.table import Command, lookup
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import Raft
@@ -30,10 +28,9 @@ from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
 from respkv.replica.log_writer import LogClient, LogWriter
 from respkv.replica.runtime import Peers, Runtime
+from respkv.semantics import PRINCIPAL_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
-
-PRINCIPAL_SEMANTICS: Final = 4  # payloads name their principal with RESPKV.AUTHOR
 
 
 class ReplicaBase(LogClient):

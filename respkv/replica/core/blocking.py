@@ -11,12 +11,13 @@ from respkv.commands.common.blocking import BlockedReply, unblock_reply
 from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.commands.table import Command, lookup
 from respkv.errors import InvariantViolation
-from respkv.keyspace.blocked import CALLER_SEMANTICS, BlockedCallId
+from respkv.keyspace.blocked import BlockedCallId
 from respkv.replica.batch import LOGGED, PROPOSED, Argv, Batch
 from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.core.base import ReplicaBase, internal_command
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.core.proposal_queue import ProposalQueue
+from respkv.semantics import CALLER_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 

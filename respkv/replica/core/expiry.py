@@ -7,8 +7,8 @@ event exactly once, however often, and by whichever node, the removal is request
 from collections.abc import Iterable
 from typing import Final
 
-from respkv.keyspace.keyspace import PROMPT_EXPIRY_SEMANTICS
 from respkv.replica.core.base import ReplicaBase, internal_command
+from respkv.semantics import PROMPT_EXPIRY_SEMANTICS
 
 SWEEP_KEYS: Final = 500  # expired keys removed per entry: 1 to 2 ms to apply
 NAMED_BYTES_MAX: Final = 4_096  # a longer key is not copied into the log, but left to RESPKV.SWEEP

@@ -14,12 +14,12 @@ from respkv.replica.protocol.forward import (
     BEGUN,
     LOST_REFUSAL,
     REFUSED,
-    SESSION_SEMANTICS,
     Forward,
     ForwardAnswer,
     ForwardingState,
     Origin,
 )
+from respkv.semantics import SESSION_SEMANTICS
 
 
 class Forwarder:

@@ -10,10 +10,10 @@ from typing import Final
 
 from respkv.clock import Clock
 from respkv.consensus.raft import LEADER, Raft
-from respkv.entry import CLOCK_OFFSET_SEMANTICS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import LOG_TIME_ORIGIN, no_marks
 from respkv.replica.cluster_time import SKEW_MAX_MS, ClusterTime
+from respkv.semantics import CLOCK_OFFSET_SEMANTICS
 from respkv.wire.run import encode_command
 
 logger = logging.getLogger("respkv")

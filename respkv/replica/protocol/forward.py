@@ -21,8 +21,6 @@ BEGUN: Final = 1  # its scripts are running: if the leader fails now, they may b
 ENDED: Final = 2  # its scripts have finished
 REFUSED: Final = 3  # nothing was executed; the answer carries the error
 
-# The leader reports the reads and changes of tracking clients, and orders all pub/sub messages.
-SESSION_SEMANTICS: Final = 5
 
 UNANSWERED_MAX: Final = 4  # batches in flight; later commands accumulate in one further batch
 REFUSED_MAX: Final = 10_000  # batches whose refusal is remembered

@@ -21,10 +21,10 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
-from respkv.entry import DEFAULT_SEMANTICS
 from respkv.errors import CommandError, CrossSlot, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.legacy import reads
+from respkv.semantics import DEFAULT_SEMANTICS
 from respkv.wire.reply import OK, Reply, SteppedReply, frozen
 
 NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"

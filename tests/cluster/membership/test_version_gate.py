@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import wait_until

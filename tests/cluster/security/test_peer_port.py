@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from respkv.entry import SEMANTICS
 from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
+from respkv.semantics import SEMANTICS
 from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
 from tests.harness.fault_proxy import RECORDED_BYTES, FaultProxy
 from tests.harness.local_cluster import LocalCluster, LocalNode

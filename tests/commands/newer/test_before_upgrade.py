@@ -11,9 +11,9 @@ from respkv.acl.newer_commands import name_newer_commands, without_newer_command
 from respkv.acl.selector import all_names, categories
 from respkv.acl.user import User
 from respkv.commands.common.released import RELEASED_NAMES
-from respkv.commands.common.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.commands.introspection.describe import find
 from respkv.commands.table import CONNECTION
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
 PREVIOUS = NEWER_COMMANDS_SEMANTICS - 1

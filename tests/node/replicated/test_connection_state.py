@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from respkv.replica.protocol.forward import SESSION_SEMANTICS
+from respkv.semantics import SESSION_SEMANTICS
 from tests.harness.client import RawClient
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until

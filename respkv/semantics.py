@@ -1,0 +1,43 @@
+"""The semantics versions, which fix the effects of logged commands and the formats that nodes share.
+
+Each change has a constant: the first version with the new behaviour. Entries of an older version must
+replay with the old behaviour, or replicas would diverge. See "Semantics" in replica/DESIGN.md.
+
+Keep the constants `Final` integer literals, which mypyc inlines into compiled code.
+"""
+
+from typing import Final
+
+SEMANTICS: Final = 6  # the newest that this release supports
+DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
+
+# Removing a large part of a set or sorted set rebuilds the rest, instead of removing members one by
+# one. The two methods leave the remaining members in a different internal order.
+BULK_REMOVAL_SEMANTICS: Final = 2
+FLUSH_PER_KEY_SEMANTICS: Final = 2  # a flush or swap bumps only the affected keys' counters
+
+ACL_SEMANTICS: Final = 4  # the log and snapshots hold ACL users
+FUNCTIONS_SEMANTICS: Final = 4  # the log and snapshots hold function libraries
+KEY_REPORTER_SEMANTICS: Final = 4  # a fixed node reports each partition's keys, not its leader
+LEADER_RPC_SEMANTICS: Final = 4  # nodes call the leaders on other nodes, as for FLUSHALL
+LEX_SCAN_SEMANTICS: Final = 4  # a lexicographic range over different scores is scanned linearly
+METADATA_SEMANTICS: Final = 4  # the cluster has a metadata group
+PRINCIPAL_SEMANTICS: Final = 4  # payloads name their principal with RESPKV.AUTHOR
+SHARED_STRINGS_SEMANTICS: Final = 4  # snapshots may have T and L chunks
+VOID_SEMANTICS: Final = 4  # all members understand VOID entries
+WATCH_EXPIRY_SEMANTICS: Final = 4  # WATCH compares deadlines; removing an expired key is no change
+
+CALLER_SEMANTICS: Final = 5  # blocked calls have a deadline and a token
+CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
+FAILOVER_SEMANTICS: Final = 5  # a follower passes SENTINEL FAILOVER to the leader
+NEWER_COMMANDS_SEMANTICS: Final = 5  # the commands and options that came after Redis 7.0
+PROMPT_EXPIRY_SEMANTICS: Final = 5  # a write expires a key before it replaces it; RESPKV.EXPIRE
+# The leader reports the reads and changes of tracking clients, and orders all pub/sub messages.
+SESSION_SEMANTICS: Final = 5
+SETTINGS_SEMANTICS: Final = 5  # CONFIG SET changes shared options on all nodes
+
+FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clients
+PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
+RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
+TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
+USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user
