@@ -98,6 +98,8 @@ class _Common(_Base):  # type: ignore[misc]
             return ExpiredError(line)
         if line.startswith(NO_LEADER) or (request.is_in_doubt and hides_outcome(line)):
             refusal = unknown_outcome(line)
+        elif line.startswith("READONLY "):  # a cluster client would reconnect, as after a failover
+            return error
         else:
             try:
                 refusal = type(self._parser).parse_error(line)

@@ -39,7 +39,7 @@ def test_failover_does_not_pick_the_import_of_an_idle_source(start, target, tmp_
     source = start(REDIS_7, "--repl-ping-replica-period", 3_600)
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
-        source.data.call("FAILOVER", "TIMEOUT", "200")
+        source.data.call("FAILOVER")
         wait_until(lambda: source.data.info("master_failover_state") == "no-failover")
         assert source.data.run("INCR a") == [1]
 
@@ -147,6 +147,30 @@ def test_a_sentinel_is_refused_with_the_url_of_its_master(source, target, tmp_pa
             wait_until(lambda: f"shop is {source.url}" in fail(*command))
         finally:
             sentinel.kill()
+
+
+def test_the_cutover_is_refused_just_after_a_sentinel_failover(source, start, target, tmp_path):
+    promoted, file = start(REDIS_7), tmp_path / "sentinel.conf"
+    monitor = f"sentinel monitor shop 127.0.0.1 {promoted.port} 1"
+    old = f"sentinel known-replica shop 127.0.0.1 {source.port}"
+    file.write_text(f"bind 127.0.0.1\nport {listening_port()}\n{monitor}\n{old}")
+    source.data.run("ACL SETUSER default -slaveof -replicaof")  # it is not demoted yet
+    with subprocess.Popen([program_of(REDIS_7), file, "--sentinel"]) as sentinel:
+        try:
+            wait_until(lambda: b"name=sentinel" in source.data.call("CLIENT", "LIST"))
+            error = fail("import", source.url, "--finish", "--port", target.port)
+        finally:
+            sentinel.kill()
+    assert f"failed over to 127.0.0.1:{promoted.port}" in error
+
+
+def test_a_cutover_without_comparison_still_finds_changed_functions(source, target, tmp_path):
+    with LiveImport(tmp_path, source.url, target) as tool:
+        tool.wait_current(source.data)
+        target.call(
+            "FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)"
+        )
+        assert "functions" in fail("import", "--finish", "--no-compare", "--port", target.port)
 
 
 def test_the_url_of_an_application_is_accepted():

@@ -19,7 +19,7 @@ def open_store(url: str) -> Store:
     """
     if url.startswith("s3://"):
         if find_spec("obstore") is None:
-            raise BackupError(f"s3:// URLs require an extra package: {install_command('s3')}")
+            raise BackupError(f"s3:// URLs require an extra package: run `{install_command('s3')}`")
         from respkv.backup.store.s3 import S3Store
 
         return S3Store(read_settings(url, os.environ))

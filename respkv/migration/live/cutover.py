@@ -84,7 +84,7 @@ class Cutover:
                 drained = time.monotonic()
                 outcome.compared_keys = self._compare(outcome.warnings)
                 outcome.compare_seconds = time.monotonic() - drained
-            elif written := self._deployment.client_writes():
+            elif written := self._deployment.client_writes() or self._changed_functions():
                 raise MigrationError(
                     f"{written}: omit --no-compare, to see whether the sides differ"
                 )
@@ -111,6 +111,15 @@ class Cutover:
         with suppress(ToolError, Refused, Unreachable), closing(Deployment(seed, 0)) as own:
             return own.is_finished()
         return False
+
+    def _changed_functions(self) -> str:
+        """The target cannot distinguish a client's FUNCTION commands from those of the import."""
+        node = self._deployment.seed.peer(*self._deployment.router.nodes[0])
+        with closing(KeyReader(self._server)) as source, closing(KeyReader(Server(node))) as target:
+            ours, theirs = source.libraries(), target.libraries()
+        if ours is None or theirs is None or set(ours) == set(theirs):
+            return ""
+        return "the target's functions are not those of the source"
 
     def _count_changes(self) -> int:
         infos = [self._server.info(shard.address, "persistence") for shard in self._shards]

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import IO, Final
 
 from respkv.backup.times import now_ms
-from respkv.cluster.info_parser import parse_info
+from respkv.cluster.info_parser import parse_info, parse_info_value
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import Progress
 from respkv.migration.live.spool import Spool, no_space
@@ -144,6 +144,8 @@ class Link:
                         asked_ms, offset = time_ms, int(info.get("master_repl_offset", 0))
                     if "shutdown_in_milliseconds" in info and self.received >= offset:
                         self.interrupt()  # it would wait for an acknowledgement
+                    if _waits_to_promote_an_import(info):
+                        client.call("FAILOVER", "ABORT")
                     time.sleep(PROBE_SECONDS)
             time.sleep(PROBE_SECONDS)
 
@@ -210,3 +212,11 @@ class Link:
 
     def _lost(self, cause: object) -> ServerUnavailable:
         return ServerUnavailable(f"the connection to {self._name} is lost: {cause}")
+
+
+def _waits_to_promote_an_import(info: dict[str, str]) -> bool:
+    """Without this link, the source would have refused FAILOVER. Now it holds all writes."""
+    if info.get("master_failover_state") != "waiting-for-sync":
+        return False
+    replicas = [parse_info_value(text) for name, text in info.items() if name.startswith("slave")]
+    return all(each.get("port", "0") == "0" for each in replicas)
