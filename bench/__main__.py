@@ -2,7 +2,7 @@
 
 Installs the interpreted and the compiled build of this tree into virtual environments (or reuses
 those under --environments). In each round of a scenario, the builds are measured in turn. The
-report shows the medians and their targets.
+report shows the medians.
 """
 
 import argparse
@@ -230,9 +230,9 @@ def main() -> int:
             _log_progress(f"{name} took {time.monotonic() - scenario_started:.0f} s")
             lines = _save_results(figures, arguments, bench, time.monotonic() - started)
     print("\n".join(lines))
-    missed = [
-        figure for figure in figures for build in builds if "NO" in figure.verdict(build.name)
-    ]
+    missed = report.missed_goals(figures)
+    for line in missed:
+        _log_progress(line)
     return 1 if missed else 0
 
 

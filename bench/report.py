@@ -1,4 +1,4 @@
-"""Reports measurements and their targets as a table, as JSON and as plots."""
+"""Reports measurements as a table, as JSON and as plots."""
 
 import json
 import statistics
@@ -26,7 +26,7 @@ class Goal:
         self.relative_to = relative_to  # a build's name, FASTEST, or empty for an absolute bound
 
     def judge(self, value: float, reference: float | None) -> str:
-        """Return the report's verdict on whether `value` meets the target."""
+        """Return the verdict on whether `value` meets the target."""
         bound = self.bound
         if self.relative_to:
             if reference is None:
@@ -119,7 +119,7 @@ def table(figures: list[Figure]) -> list[str]:
     builds = [build for build in (PURE, COMPILED) if any(build in each.rounds for each in figures)]
     heads = ["what", "unit", *peers]
     for build in builds:
-        heads += [build, *ratio, "asked"]
+        heads += [build, *ratio]
     lines = [f"| {' | '.join(heads)} |", f"|---|---|{'|'.join(['--:'] * (len(heads) - 2))}|"]
     return [*lines, *[_row(figure, peers, builds) for figure in figures]]
 
@@ -132,8 +132,17 @@ def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
         cells.append(format_value(value))
         if peers:
             cells.append(f"{value / best:.2f}" if value is not None and best else "")
-        cells.append(figure.verdict(build))
     return f"| {' | '.join(cells)} |"
+
+
+def missed_goals(figures: list[Figure]) -> list[str]:
+    """Return a line for each missed target. These explain the exit code, and are not stored."""
+    return [
+        f"{figure.name}, {build}: {figure.verdict(build)}"
+        for figure in figures
+        for build in figure.goals
+        if "NO" in figure.verdict(build)
+    ]
 
 
 def baseline_table(figures: list[Figure]) -> list[str]:
@@ -186,10 +195,6 @@ def as_json(figures: list[Figure], about: dict[str, Any]) -> str:
                 {
                     "name": figure.name,
                     "unit": figure.unit,
-                    "asked": {
-                        build: [str(goal) for goal in bounds]
-                        for build, bounds in figure.goals.items()
-                    },
                     "rounds": figure.rounds,
                     "server_cpu_us": figure.server_cpu_us,
                     "driver_cpu": figure.driver_cpu,

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, PURE, REDIS, Figure, Goal, both_builds, table
+from bench.report import COMPILED, PURE, REDIS, Figure, Goal, both_builds, missed_goals, table
 from tests.applications import dramatiq_suite
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
@@ -86,8 +86,9 @@ def main() -> int:
                 builds,
                 scratch,
             )
-    print("\n".join(table(figures)))
-    return int(any("NO" in figure.verdict(build.name) for figure in figures for build in builds))
+    missed = missed_goals(figures)
+    print("\n".join([*table(figures), *missed]))
+    return 1 if missed else 0
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ from bench.report import (
     Goal,
     as_json,
     baseline_table,
+    missed_goals,
     table,
 )
 
@@ -30,11 +31,10 @@ def test_the_fastest_peer_comes_first_and_is_the_reference() -> None:
     rate = figure("requests/s", Goal("≥", 1, FASTEST), redis=100, valkey=200, compiled=150)
     wait = figure("ms", Goal("≤", 2, FASTEST), redis=20, valkey=10, compiled=15)
     heads, _, rates, waits = table([rate, wait])
-    assert heads.split(" | ")[2:] == [
-        VALKEY, REDIS, COMPILED, "of the fastest peer", "asked |"
-    ]  # fmt: skip
-    assert rates.endswith("| 200.0 | 100.0 | 150.0 | 0.75 | ≥ 1 × the fastest peer NO |")
-    assert waits.endswith("| 10.0 | 20.0 | 15.0 | 1.50 | ≤ 2 × the fastest peer yes |")
+    assert heads.split(" | ")[2:] == [VALKEY, REDIS, COMPILED, "of the fastest peer |"]
+    assert rates.endswith("| 200.0 | 100.0 | 150.0 | 0.75 |")
+    assert waits.endswith("| 10.0 | 20.0 | 15.0 | 1.50 |")
+    assert missed_goals([rate, wait]) == ["what, respkv compiled: ≥ 1 × the fastest peer NO"]
 
 
 def test_ratios_to_a_baseline_are_taken_within_each_round() -> None:

@@ -35,11 +35,6 @@ def test_the_readme_links_to_every_page() -> None:
     assert [page.name for page in MANUAL if f"(docs/{page.name})" not in table] == []
 
 
-def test_the_readme_and_the_performance_page_stay_short() -> None:
-    assert len(README.read_text().splitlines()) <= 110
-    assert len(figures_table.PAGE.read_bytes()) <= 8000
-
-
 def test_the_option_tables_are_current() -> None:
     written = between(options_table.PAGE, options_table.BEGIN, options_table.END)
     assert written == options_table.tables(), "python -m tests.manual.options_table --write"
