@@ -13,7 +13,7 @@ from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
-QUORUM_PAGE: Final = "docs/cluster.md#loss-of-quorum"
+QUORUM_PAGE: Final = "docs/maintenance.md#loss-of-quorum"
 
 
 def has_all_quorums(membership: dict[str, Any]) -> bool:

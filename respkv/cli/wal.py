@@ -33,7 +33,7 @@ _UNDO: Final = (
 )
 _ROLLED_BACK: Final = (
     "A peer has found that this is an older copy of the node's directory, so no node starts on it. "
-    "If the current directory exists, use that; see docs/cluster.md#copied-and-restored-directories"
+    "If the current directory exists, use that; see docs/maintenance.md#copied-and-restored-directories"
 )
 _MEMBER: Final = (
     "Nothing was changed. This directory belongs to a cluster member, which must not lose its Raft "

@@ -118,7 +118,7 @@ def test_the_advice_without_a_quorum_is_a_restart_and_after_a_wipe_a_restore(
             assert result.returncode == 1
             assert "1 partition has no quorum: its keys cannot be read or written" in result.stdout
             assert "tolerates" not in result.stdout
-        assert "docs/cluster.md#loss-of-quorum" in result.stdout
+        assert "docs/maintenance.md#loss-of-quorum" in result.stdout
         assert "cluster replace" not in result.stdout
         assert "cluster remove" not in result.stdout
         assert "\n  start the nodes that are down" in result.stdout

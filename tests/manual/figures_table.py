@@ -154,7 +154,7 @@ TABLES: Final = {
         ),
         {
             name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
-            for name in WORKLOAD_NAMES
+            for name in ("cache", "job queue", "BullMQ")
         },
     ),
     "applications": Table(

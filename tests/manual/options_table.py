@@ -114,7 +114,7 @@ def tables() -> str:
         if option.description
     ]
     ignored = [
-        f"| `{name}` | {_settings(option)} |"
+        name
         for name, option in sorted(OPTIONS.items())
         if not option.description and name not in REFUSED_VALUES
     ]
@@ -135,9 +135,7 @@ def tables() -> str:
             "These are validated as in Redis, and CONFIG GET returns their values, but they have no effect.",
             "The server logs once which of them are set.",
             "",
-            "| parameter | default | CONFIG SET |",
-            "|---|---|---|",
-            *ignored,
+            f"{_names(ignored)}.",
             "",
             "### Ignored directives of Valkey and other Redis versions",
             "",

@@ -16,9 +16,12 @@ PAGES = [README, ROOT / "CHANGELOG.md", figures_table.RESULTS / "README.md", *MA
 
 
 def anchors(page: Path) -> set[str]:
-    """Return the link anchors of a page's headings."""
+    """Return the link anchors of a page: its headings, and those kept for sections that moved."""
     headings = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    kept = set(re.findall(r'<a id="([^"]+)">', page.read_text()))
+    return kept | {
+        re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings
+    }
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())

@@ -1,4 +1,4 @@
-"""Runs the README's shell examples, apart from the installation and the test line.
+"""Runs the README's examples, apart from the installation and the test line.
 
 The commands are read from the README, and run verbatim except for their ports, which are replaced
 with free ones.
@@ -13,15 +13,18 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
 import redis
 
+from respkv import Cluster
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from tests.harness.dev_cluster import free_ports
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.generated import ROOT
+from tests.manual.pages import examples
 
 README = (ROOT / "README.md").read_text()
 MODE_COMMANDS = dict(re.findall(r"^\| \[?(\w+)[^|]*\| `(respkv [^`]+)` \|", README, re.MULTILINE))
@@ -107,6 +110,14 @@ def test_the_demo_prints_what_the_readme_shows(terminal: Terminal) -> None:
         else:
             output = terminal.run(command)
             assert not shown or output == shown, command
+
+
+@pytest.mark.system
+def test_the_python_examples_pass() -> None:
+    names: dict[str, Any] = {}
+    exec(examples("../README.md"), names)
+    with Cluster(cluster_partitions=4) as cluster:
+        names["test_the_balance_survives_a_failover"](cluster)
 
 
 @pytest.mark.system
