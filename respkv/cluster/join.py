@@ -180,7 +180,7 @@ def _join_instruction(
         )
     prefix += (
         ", and is waiting to be added. That needs a quorum of the members; without one, see "
-        "docs/cluster.md#loss-of-quorum. "
+        "docs/maintenance.md#loss-of-quorum. "
     )
     for member in members.values():
         if has_address_of(own, member):
