@@ -1,6 +1,6 @@
 """Checks that a released version applies entries as this one does, as a rolling upgrade requires.
 
-python -m tests.compare_releases --released fb1184d --semantics 3 [--seeds 1..400]
+python -m tests.compare_releases --released 0.3.0 [--semantics 5] [--seeds 1..400]
 
 Random calls of every command run in this version, under semantics that both versions know. The
 released version replays the logged entries, and must then produce the same snapshot.
@@ -22,15 +22,21 @@ from respkv.keyspace.snapshots.state import dump_state, state_digest
 from respkv.replica.apply.replay import apply_entry
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
-from tests.harness.releases import unpack
+from tests.harness.releases import semantics_of, unpack
 
 HEAD: Final = Struct("<QQBHI")  # entry header for REPLAY: index, time, kind, semantics, size
 REPLAY: Final = r"""
-import logging, struct, sys
+import logging, os, struct, sys
 from respkv.entry import Entry
-from respkv.keyspace.dump import Digest
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.replay import apply_entry
+if os.path.exists("respkv/replica/replay.py"):  # before 0.3.0
+    from respkv.keyspace.dump import Digest
+    from respkv.replica.replay import apply_entry
+    dump_state = Keyspace.dump
+else:
+    from respkv.keyspace.snapshots.chunk_format import Digest
+    from respkv.keyspace.snapshots.state import dump_state
+    from respkv.replica.apply.replay import apply_entry
 
 logging.disable(logging.CRITICAL)
 head = struct.Struct("<QQBHI")
@@ -40,7 +46,7 @@ while said := sys.stdin.buffer.read(head.size):
     apply_entry(keyspace, Entry(1, index, time_ms, sys.stdin.buffer.read(size), kind, semantics))
     if kind:  # the end of a log
         digest = Digest()
-        for chunk in keyspace.dump():
+        for chunk in dump_state(keyspace):
             digest.add(chunk)
         print(digest.value().hex(), flush=True)
         keyspace = Keyspace()
@@ -111,16 +117,16 @@ def snapshot_digest(leader: Leader) -> str:
 def main() -> int:
     """Print the seeds whose snapshots differ; return 1 if there are any."""
     parser = argparse.ArgumentParser(description="Compare with a released version.")
-    parser.add_argument("--released", required=True, metavar="COMMIT")
-    parser.add_argument("--semantics", type=int, required=True)
+    parser.add_argument("--released", required=True, metavar="VERSION")
+    parser.add_argument("--semantics", type=int, help="default: the release's highest")
     parser.add_argument("--seeds", default="1..400", help="A..B, both included")
     arguments = parser.parse_args()
     logging.disable(logging.CRITICAL)
-    Ours.semantics = arguments.semantics
     first, _, last = arguments.seeds.partition("..")
     compared, differing = 0, []
     with tempfile.TemporaryDirectory() as directory:
         released = unpack(arguments.released, Path(directory))
+        Ours.semantics = arguments.semantics or semantics_of(released)
         other = subprocess.Popen(
             [sys.executable, "-c", REPLAY],
             cwd=released,

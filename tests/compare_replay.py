@@ -1,6 +1,6 @@
 """Checks that the commands which a release refused have no effect when this version replays its log.
 
-python -m tests.compare_replay --released 403b70d [--count 3]
+python -m tests.compare_replay --released 0.3.0 [--count 3]
 
 A server of that release receives generated calls of every new or changed data command: alone, in a
 transaction, and in a script that stores the reply. It is killed, and this version opens its directory.
@@ -70,7 +70,7 @@ def contents(
 def main() -> int:
     """Print the keys that differ after the replay; return 1 if there are any."""
     parser = argparse.ArgumentParser(description="Replay a released log of refused commands.")
-    parser.add_argument("--released", required=True, metavar="COMMIT")
+    parser.add_argument("--released", required=True, metavar="VERSION")
     parser.add_argument("--count", type=int, default=3, help="sets of keys for each command")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:

@@ -5,12 +5,13 @@ from pathlib import Path
 
 from tests.deploy.control_plane import ControlPlane, Object
 from tests.deploy.machines import output_of
+from tests.harness.releases import RELEASES
 from tests.harness.wait import wait_until
 
 PODS = "/api/v1/namespaces/default/pods"
 NODES = "/apis/apps/v1/namespaces/default/statefulsets/respkv"
 UPGRADE = "helm upgrade respkv docs/deploy/helm --reuse-values"
-FIRST_CHART = "d89db0f3"  # release 0.3.0
+FIRST_CHART = RELEASES["0.3.0"]
 _POLL_SECONDS = 0.2
 
 

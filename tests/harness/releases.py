@@ -1,21 +1,28 @@
-"""The source of a released version, taken from this clone's history."""
+"""The released versions, and their source from this clone's history.
+
+python -m tests.harness.releases   prints the versions
+"""
 
 import subprocess
+import sys
 import tarfile
 from io import BytesIO
 from pathlib import Path
+from typing import Final
 
 ROOT = Path(__file__).resolve().parents[2]
+RELEASES: Final = {"0.1.0": "fb1184d", "0.2.0": "403b70d", "0.3.0": "d89db0f3"}  # oldest first
 
 
-def unpack(commit: str, directory: Path) -> Path:
-    """Extract the package `respkv` at a commit into a directory, and return the directory.
+def unpack(release: str, directory: Path) -> Path:
+    """Extract the package `respkv` of a version or commit into a directory, and return that.
 
     It runs with the installed dependencies, which include those of all earlier versions.
 
     Raises:
         SystemExit: this clone lacks the commit.
     """
+    commit = RELEASES.get(release, release)
     words = ["git", "archive", commit, "respkv"]
     packed = subprocess.run(words, cwd=ROOT, capture_output=True, check=False)
     if packed.returncode:
@@ -25,7 +32,18 @@ def unpack(commit: str, directory: Path) -> Path:
     return directory
 
 
+def semantics_of(source: Path) -> int:
+    """Return the highest semantics that an unpacked release knows."""
+    module = "semantics" if (source / "respkv" / "semantics.py").exists() else "entry"
+    program = f"from respkv.{module} import SEMANTICS; print(SEMANTICS)"
+    return int(subprocess.check_output([sys.executable, "-c", program], cwd=source))
+
+
 def extract(archive: tarfile.TarFile, folder: Path | str) -> None:
     """Unpack an archive, with the `data` filter if Python has it: Debian 12's 3.11.2 does not."""
     archive.extraction_filter = getattr(tarfile, "data_filter", None)
     archive.extractall(folder)
+
+
+if __name__ == "__main__":
+    print(*RELEASES)

@@ -1,13 +1,12 @@
-"""Checks that data directories of released versions restore and open intact, and can then grow.
+"""Checks that the directories and backups of releases restore and open intact, and can then grow.
 
-python -m tests.processes.released_directories FOLDER
+python -m tests.processes.released_directories [VERSION ...]
 
-The folder holds the archives that `REQUIRED` lists, and `fill.py HOST PORT check [--cluster]`,
-which compares a server's data with the JSON on its input. `one.tar.xz` is the directory of a
-standalone server, and `three.tar.xz` that of a `respkv dev-cluster`. Each includes the expected
-data (`one.json`, `three.json`).
+The archives are in tests/releases/fixtures. Each holds one folder: `one` of a standalone server,
+`three` of a `respkv dev-cluster`, or `backup`.
 """
 
+import argparse
 import contextlib
 import json
 import socket
@@ -23,73 +22,40 @@ from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated
-from tests.harness.releases import extract
+from tests.harness.releases import RELEASES, extract
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-
-INTACT = "whole"
-REQUIRED = (
-    "fb1184d/one.tar.xz",
-    "fb1184d/three.tar.xz",
-    "403b70d/one.tar.xz",
-    "403b70d/three.tar.xz",
-    "403b70d/one-server/three.tar.xz",
-)
+from tests.releases.contents import Archive, archives, check
 
 
-def check(fill: Path, expected: Path, port: int, *options: str) -> str:
-    """Run the check, and return its last line: "whole", or the difference."""
-    words = [sys.executable, str(fill), "127.0.0.1", str(port), "check", *options]
-    with expected.open() as expected_file:
-        done = subprocess.run(
-            words,
-            stdin=expected_file,
-            capture_output=True,
-            text=True,
-            timeout=WAIT_TIMEOUT_SECONDS,
-            check=False,
-        )
-    return (done.stdout + done.stderr).strip().splitlines()[-1]
-
-
-def check_restore(fill: Path, folder: Path, name: str) -> str:
-    """Restore a standalone server's directory, or those of a cluster, and check the result."""
-    directories = sorted({path.parent for path in (folder / name).rglob("wal-*")})
+def check_restore(archive: Archive, folder: Path) -> None:
+    """Restore a backup, or the directories of stopped nodes, and check the result."""
+    directories = sorted({str(path.parent) for path in folder.rglob("wal-*")})
+    source = [str(folder / "backup")] if archive.is_backup else ["--from-dir", *directories]
     with ServerProcess(folder / "restored") as server:
-        restore = [sys.executable, "-m", "respkv", "restore", "--port", str(server.port)]
-        done = subprocess.run(
-            [*restore, "--from-dir", *directories],
-            capture_output=True,
-            text=True,
-            timeout=WAIT_TIMEOUT_SECONDS,
-            check=False,
-        )
-        if done.returncode != 0:
-            return done.stderr.strip()
-        return check(fill, folder / f"{name}.json", server.port)
+        _run_tool(server.port, "restore", *source)
+        check(archive, server.port, is_restored=True)
 
 
-def check_one(fill: Path, folder: Path) -> str:
+def check_one(archive: Archive, folder: Path) -> None:
     """Check a standalone server's directory, then add a node and check that too."""
     with ServerProcess(folder / "one") as server:
-        verdict = check(fill, folder / "one.json", server.port)
-        if verdict != INTACT:
-            return verdict
-        _run_admin_command(server.port, "grow")
+        check(archive, server.port)
+        _run_tool(server.port, "cluster", "grow")
         with _added_node(folder, server.port) as joining_node:
-            return check(fill, folder / "one.json", joining_node.port)
+            check(archive, joining_node.port)
 
 
-def check_three(fill: Path, folder: Path) -> str:
+def check_three(archive: Archive, folder: Path) -> None:
     """Check a dev-cluster's directory on its stored ports, then add a node and check that too."""
     stored = json.loads((folder / "three" / "dev-cluster.json").read_text())
     ports = [node["port"] for node in stored["nodes"]]
     with _reserved([port + offset for port in ports for offset in (0, BUS_PORT_OFFSET)]):
-        return _check_dev_cluster(fill, folder, ports, stored.get("one_server", False))
+        _check_dev_cluster(archive, folder, ports)
 
 
-def _check_dev_cluster(fill: Path, folder: Path, ports: list[int], is_replicated: bool) -> str:
+def _check_dev_cluster(archive: Archive, folder: Path, ports: list[int]) -> None:
     directory = folder / "three"
-    client_mode = () if is_replicated else ("--cluster",)
+    is_replicated = archive.mode == "replicated"
     node_mode = () if is_replicated else ("--cluster-enabled", "yes")
     log = folder / "dev-cluster.log"
     words = [sys.executable, "-m", "respkv", "dev-cluster", "--dir", str(directory)]
@@ -108,12 +74,10 @@ def _check_dev_cluster(fill: Path, folder: Path, ports: list[int], is_replicated
             lambda: "".join(each.read_text() for each in (log, *directory.glob("*.log"))),
         )
         local_cluster.wait_ready()
-        verdict = check(fill, folder / "three.json", ports[0], *client_mode)
-        if verdict != INTACT:
-            return verdict
-        _run_admin_command(ports[0], "upgrade")
+        check(archive, ports[0])
+        _run_tool(ports[0], "cluster", "upgrade")
         with _added_node(folder, ports[0], *node_mode) as joining_node:
-            return check(fill, folder / "three.json", joining_node.port, *client_mode)
+            check(archive, joining_node.port)
     finally:
         process.terminate()
         process.wait(WAIT_TIMEOUT_SECONDS)
@@ -129,20 +93,20 @@ def _added_node(folder: Path, port: int, *options: str) -> Iterator[ServerProces
         wait_until(
             lambda: "respkv cluster add" in joining_node.log.read_text(), joining_node.log.read_text
         )
-        _run_admin_command(port, "add", f"127.0.0.1:{joining_node.port}")
+        _run_tool(port, "cluster", "add", f"127.0.0.1:{joining_node.port}")
         joining_node.wait_ready()
         yield joining_node
     finally:
         joining_node.stop()
 
 
-def _run_admin_command(port: int, *words: str) -> None:
-    command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(port)]
+def _run_tool(port: int, *words: str) -> None:
+    command = [sys.executable, "-m", "respkv", *words, "--port", str(port)]
     done = subprocess.run(
         command, capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS, check=False
     )
     if done.returncode != 0:
-        raise RuntimeError(f"respkv cluster {words[0]}: {done.stdout}{done.stderr}")
+        raise RuntimeError(f"respkv {' '.join(words)}: {done.stdout}{done.stderr}")
 
 
 @contextlib.contextmanager
@@ -172,27 +136,26 @@ def _answers(node: LocalNode) -> bool:
     return node.ask(b"PING") == b"+PONG\r\n"
 
 
-def main() -> int:
-    """Print a line for each archive; return 1 if one is missing or not intact."""
-    source = Path(sys.argv[1])
-    missing = [name for name in ("fill.py", *REQUIRED) if not (source / name).is_file()]
-    if missing:
-        print(f"missing in {source}: {', '.join(missing)}")
-        return 1
-    wrong = False
-    for archive in sorted(source.rglob("*.tar.xz")):
+def main() -> None:
+    """Print a line for each archive; raise at the first that is missing or not intact."""
+    parser = argparse.ArgumentParser(description="Open what released versions stored.")
+    parser.add_argument("versions", nargs="*", metavar="VERSION", default=list(RELEASES))
+    versions = parser.parse_args().versions
+    if not set(versions) <= RELEASES.keys():
+        parser.error(f"the released versions are {', '.join(RELEASES)}")
+    for archive in archives():
+        if archive.version not in versions:
+            continue
+        print(f"{archive.version}/{archive.path.name}: ", end="", flush=True)
         with tempfile.TemporaryDirectory() as scratch:
             folder = Path(scratch)
-            with tarfile.open(archive) as packed:
+            with tarfile.open(archive.path) as packed:
                 extract(packed, folder)
-            name = archive.name.partition(".")[0]
-            verdict = check_restore(source / "fill.py", folder, name)
-            if verdict == INTACT:
-                verdict = (check_one if name == "one" else check_three)(source / "fill.py", folder)
-        print(f"{archive.relative_to(source)}: {verdict}", flush=True)
-        wrong = wrong or verdict != INTACT
-    return int(wrong)
+            check_restore(archive, folder)
+            if not archive.is_backup:
+                (check_one if archive.mode == "standalone" else check_three)(archive, folder)
+        print("intact", flush=True)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,6 +1,6 @@
 """A rolling upgrade of three released nodes under load, then a downgrade and a second upgrade.
 
-python -m tests.processes.rolling_upgrade --released COMMIT [--writers 2]
+python -m tests.processes.rolling_upgrade --released VERSION [--writers 2]
 
 redis-py's cluster clients write throughout, with their default settings. After each node changes
 its version, commands of every data type run, and all nodes must hold the same data. Finally,
@@ -25,7 +25,7 @@ from respkv.semantics import FUNCTIONS_SEMANTICS, SEMANTICS
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import LocalCluster, replies_of
-from tests.harness.releases import unpack
+from tests.harness.releases import semantics_of, unpack
 from tests.harness.wait import wait_until
 from tests.processes.rolling import (
     BEFORE_SECONDS,
@@ -128,7 +128,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     with LocalCluster(directory, *OPTIONS, source=released) as local_cluster:
         shares = shares_of(local_cluster)
         workload = MixedWorkload(local_cluster)
-        released_semantics = _semantics_of(released)
+        released_semantics = semantics_of(released)
         with Writers(local_cluster, writers, result):
             time.sleep(BEFORE_SECONDS)
             for name, source in (("up", None), ("down", released), ("up again", None)):
@@ -164,12 +164,6 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     return result
 
 
-def _semantics_of(source: Path) -> int:
-    """Return the highest semantics that a release knows."""
-    program = "from respkv.entry import SEMANTICS; print(SEMANTICS)"
-    return int(subprocess.check_output([sys.executable, "-c", program], cwd=source))
-
-
 def _enable_new_semantics(local_cluster: LocalCluster) -> None:
     code, output = cluster_tool(local_cluster, "upgrade")
     assert code == 0, output
@@ -181,7 +175,7 @@ def _enable_new_semantics(local_cluster: LocalCluster) -> None:
 def main() -> int:
     """Run, print a line for each phase, return 1 when anything failed."""
     parser = argparse.ArgumentParser(description="A rolling upgrade under redis-py's clients.")
-    parser.add_argument("--released", required=True, metavar="COMMIT")
+    parser.add_argument("--released", required=True, metavar="VERSION")
     parser.add_argument("--writers", type=int, default=2)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:

@@ -1,0 +1,1 @@
+"""What released versions stored and offered, which this version must keep."""

@@ -1,0 +1,161 @@
+"""The data in the archives of `fixtures`, and a check that a server holds all of it."""
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import redis
+
+from tests.harness.releases import RELEASES
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+
+FIXTURES: Final = Path(__file__).with_name("fixtures")
+FIRST_STREAM_ID_MS: Final = 1_700_000_000_000
+ALL_WITH_SCORES: Final = (0, -1, False, True)  # the arguments of `zrange`
+
+Reads = Iterator[tuple[tuple[Any, ...], Any]]  # calls of redis-py, each with its result
+
+
+class Deadline:
+    """Equals a Unix time in the given year. A restore or an upgrade must not drop a deadline."""
+
+    def __init__(self, year: int) -> None:
+        self._year = year
+
+    def __eq__(self, seconds: object) -> bool:
+        return isinstance(seconds, int) and time.gmtime(seconds).tm_year == self._year
+
+    def __repr__(self) -> str:
+        return f"a time in {self._year}"
+
+
+@dataclass(frozen=True)
+class Archive:
+    """The data directories, or a backup, that a release wrote in one mode."""
+
+    version: str
+    mode: str
+    is_backup: bool = False
+
+    @property
+    def path(self) -> Path:
+        suffix = "-backup.tar.gz" if self.is_backup else ".tar.xz"
+        return FIXTURES / self.version / (self.mode + suffix)
+
+    def is_since(self, version: str) -> bool:
+        versions = list(RELEASES)
+        return versions.index(self.version) >= versions.index(version)
+
+
+def archives() -> Iterator[Archive]:
+    """Yield the archives that must exist for the listed releases."""
+    for version in RELEASES:
+        for archive, since in (
+            (Archive(version, "standalone"), "0.1.0"),
+            (Archive(version, "cluster"), "0.1.0"),
+            (Archive(version, "replicated"), "0.2.0"),
+            (Archive(version, "standalone", is_backup=True), "0.3.0"),
+            (Archive(version, "cluster", is_backup=True), "0.3.0"),
+        ):
+            if archive.is_since(since):
+                yield archive
+
+
+def _data_types() -> Reads:
+    for number in range(2000):
+        yield ("get", f"s:{number}"), b"value %d" % number * (1 + number % 7)
+    yield ("get", "bin"), bytes(range(256)) * 40
+    yield ("get", "big"), b"x" * 3_000_000
+    yield ("get", "bits"), bytes(12_500) + b"\x80"
+    yield ("get", "float"), b"3.25"
+    yield ("get", "by script"), b"lua"
+    yield ("get", "ttl"), b"later"
+    yield ("expiretime", "ttl"), Deadline(2036)
+    yield ("geodist", "geo", "Palermo", "Catania", "km"), 166.2742
+    numbers = [b"%d" % number for number in range(300)]
+    yield ("lrange", "list", 0, -1), numbers
+    yield ("hgetall", "hash"), {b"f" + number: number for number in numbers}
+    yield ("smembers", "set"), {*numbers, b"text"}
+    yield ("smembers", "intset"), {b"%d" % number for number in range(0, 900, 3)}
+    yield ("zrange", "zset", *ALL_WITH_SCORES), [(b"m" + n, int(n) / 7) for n in numbers]
+    ids = [b"%d-1" % (FIRST_STREAM_ID_MS + number) for number in range(300)]
+    entries = [(ids[int(n)], {b"n": n, b"text": b"entry"}) for n in numbers if n != b"100"]
+    yield ("xrange", "stream", "-", "+"), entries
+    consumers = [{"name": b"consumer", "pending": 19}]
+    pending = {"pending": 19, "min": ids[0], "max": ids[19], "consumers": consumers}
+    yield ("xpending", "stream", "group"), pending
+
+
+def _small_values() -> Reads:
+    """Half of these are in a snapshot, and half in the log after it."""
+    for number in range(200):
+        text = b"%d" % number
+        yield ("hgetall", f"h:{number}"), {b"name": b"n" + text, b"n": text, b"": b"\0\xff"}
+        yield ("expiretime", f"h:{number}"), Deadline(2036)
+        yield ("smembers", f"set:{number}"), {text, b"%d" % -number, b"t" + text}
+        yield ("lrange", f"l:{number}", 0, -1), [b"", text, b"x" * number]
+        scores = [(b"a", number / 3), (b"b", float("-inf")), (b"c", 0)]
+        yield ("zrange", f"z:{number}", *ALL_WITH_SCORES), sorted(scores, key=lambda s: s[1])
+    yield ("get", "after the snapshot"), b"0.10000000000000001"
+    yield ("expiretime", "after the snapshot"), Deadline(2039)
+
+
+def _field_deadlines_and_retried_writes() -> Reads:
+    for when in ("early", "late"):  # before and after the snapshot
+        key = f"fields:{when}"
+        yield ("hgetall", key), {b"stays": b"1", b"later": b"2"}
+        yield ("hexpiretime", key, "stays", "later", "gone"), [-1, Deadline(2036), -2]
+        yield ("get", f"once:{when}"), b"1"
+        for number in range(50):
+            yield ("get", f"fed:{when}:{number}"), b"%d" % number
+
+
+def _reads(archive: Archive) -> Reads:
+    yield from _data_types()
+    if archive.mode != "cluster":
+        yield ("get", "{t}a"), b"42"
+    if archive.is_since("0.2.0"):
+        yield from _small_values()
+    elif archive.mode == "standalone":
+        yield ("get", "after the snapshot"), b"1"
+    if archive.is_since("0.3.0"):
+        yield from _field_deadlines_and_retried_writes()
+
+
+def check(archive: Archive, port: int, is_restored: bool = False) -> None:
+    """Assert that the server at `port` holds the archive's data.
+
+    A restore goes to a standalone server, and carries over neither the feed nor shared options.
+    """
+    connect = partial(redis.Redis, "127.0.0.1", port, socket_timeout=WAIT_TIMEOUT_SECONDS)
+    is_cluster = archive.mode == "cluster" and not is_restored
+    kind = redis.RedisCluster if is_cluster else redis.Redis
+    settings = {"protocol": 2, "socket_timeout": WAIT_TIMEOUT_SECONDS}
+    with kind("127.0.0.1", port, **settings) as client, connect() as node:
+        reads = list(_reads(archive))
+        pipeline = client.pipeline(transaction=False)
+        for (method, *arguments), _ in reads:
+            getattr(pipeline, method)(*arguments)
+        for (call, expected), found in zip(reads, pipeline.execute(), strict=True):
+            assert found == expected, f"{call}: {found!r:.200}, not {expected!r:.200}"
+        assert client.pfcount("hll") == 4985  # a cluster's pipeline refuses PFCOUNT
+        if not is_cluster:
+            assert client.dbsize() == len({"hll", *(call[1] for call, _ in reads)})
+        if archive.mode != "cluster":
+            with connect(db=3) as other:
+                assert other.get("in db 3") == b"yes"
+        if archive.is_since("0.2.0"):
+            assert client.fcall("length", 1, "big") == 3_000_000
+            for name in ("reader", "late"):
+                with connect(username=name, password="words") as user:
+                    assert user.ping()
+            assert node.acl_dryrun("reader", "GET", "s:1") == b"OK"
+            assert node.acl_dryrun("reader", "GET", "h:1") != b"OK"
+            assert node.acl_dryrun("reader", "SET", "s:1", "x") != b"OK"
+        if archive.is_since("0.3.0") and not is_restored:
+            assert sum(map(client.xlen, node.execute_command("RESPKV.FEED", "STREAMS"))) == 100
+            if archive.mode != "standalone":
+                assert node.config_get("maxmemory-policy") == {"maxmemory-policy": "volatile-ttl"}
