@@ -1,0 +1,41 @@
+"""Everything in `surface.txt`, the public surface of the last release, is still offered."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.harness.releases import ROOT
+from tests.releases.surface import calls_of
+
+
+def items_of(text: str) -> set[str]:
+    lines = [line.split(": ") for line in text.splitlines()]
+    return {f"{subject}: {item}" for subject, items in lines for item in items.split()}
+
+
+@pytest.mark.system
+def test_nothing_that_was_released_is_removed() -> None:
+    released = items_of(Path(__file__).with_name("surface.txt").read_text())
+    assert released
+    command = [sys.executable, "-m", "tests.releases.surface"]
+    removed = released - items_of(subprocess.check_output(command, cwd=ROOT, text=True))
+    assert not removed, "\n".join(sorted(removed))
+
+
+@pytest.mark.parametrize(
+    ("changed", "is_compatible"),
+    [
+        (lambda key, ttl=0, db=0: None, True),
+        (lambda key="", ttl=0, **options: None, True),
+        (lambda key: None, False),
+        (lambda key, ttl: None, False),
+        (lambda name, ttl=0: None, False),
+        (lambda key, db=0, ttl=0: None, False),
+        (lambda key, *, ttl=0: None, False),
+        (lambda key, ttl=0, *, db: None, False),
+    ],
+)
+def test_only_incompatible_signatures_lose_items(changed: object, is_compatible: bool) -> None:
+    assert (calls_of(lambda key, ttl=0: None) <= calls_of(changed)) == is_compatible
