@@ -25,8 +25,8 @@ def _compiles():  # type: ignore[no-untyped-def]
 
 
 def get_requires_for_build_wheel(config_settings=None):  # type: ignore[no-untyped-def]
-    """Require mypy only for a compiled build."""
-    return ["mypy>=2.5"] if _compiles() else []
+    """Require mypy only for a compiled build. `library.py` relies on the C files of this mypyc."""
+    return ["mypy>=2.5,<2.6"] if _compiles() else []
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):  # type: ignore[no-untyped-def]

@@ -1,0 +1,26 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --init # reaps the orphans of killed servers
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates git python3
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the released versions are taken from the history
+          persist-credentials: false
+      - run: chown -R root . # git refuses a clone that another user owns
+      - run: .ci/run
