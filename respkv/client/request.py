@@ -107,6 +107,7 @@ class Request:
         self._writes = False
         self._is_queueing = False  # between MULTI and EXEC
         self._is_repeatable = True
+        self._sent_steps = 0  # with repeats, like `_expired_steps`
         self._expired_steps = 0
         self._was_refused = False
         self._has_keyless_script = False  # in cluster mode, where it cannot be wrapped
@@ -194,7 +195,8 @@ class Request:
 
     def pause_after(self, error: Exception) -> float | None:
         """Return the seconds to wait before another attempt, or None to give up."""
-        if self._is_repeatable and self._expired_steps >= self._steps and self.renew_identity():
+        has_all_expired = self._steps <= 1 or self._expired_steps == self._sent_steps
+        if self._is_repeatable and has_all_expired and self.renew_identity():
             self._failures += 1
             return 0.0  # none of its writes has run
         if isinstance(error, exceptions.WatchError):
@@ -205,6 +207,7 @@ class Request:
         if self._is_overdue():
             return None
         self._failures += 1
+        self.note_disconnect()  # the replies of this attempt are lost, even if they had arrived
         return min(PAUSE_SECONDS_MAX, 0.005 * self._failures**2)
 
     def _is_overdue(self) -> bool:
@@ -220,5 +223,6 @@ class Request:
         return name.step
 
     def _ticket(self, step: int) -> tuple[str, str, str]:
+        self._sent_steps += 1
         self._identity = self._identity or self.retries.take_identity()
         return "RESPKV.ONCE", self._identity.id, f"{self._identity.sequence}.{step}"
