@@ -24,7 +24,7 @@ from respkv.config.ignored_directives import IGNORED
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.testing import plugin
 from tests.harness.dev_cluster import free_ports
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 Subjects = Iterator[tuple[str, Iterable[str]]]
 
@@ -89,6 +89,13 @@ def _flags(*words: str) -> Subjects:
                 yield from _flags(*words, name)
 
 
+def _is_ready(http):
+    """The HTTP process starts after its node."""
+    with suppress(httpx.ConnectError):
+        return http.get("/health/ready").is_success
+    return False
+
+
 def _served() -> Subjects:
     with respkv.Server() as server:
         yield "respkv.Server attributes", set(_public(server)) - set(dir(respkv.Server))
@@ -105,6 +112,7 @@ def _served() -> Subjects:
     ):
         yield "respkv.Node attributes", set(_public(cluster.nodes[0])) - set(dir(respkv.Node))
         cluster.wait_until_healthy()
+        wait_until(lambda: _is_ready(http))
         client = cluster.connect()
         for number in range(100):  # some metrics appear only once the node has keys
             client.set(str(number), "value")
