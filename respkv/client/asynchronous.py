@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from functools import partial
 from typing import Any
 
@@ -93,7 +94,8 @@ async def _execute(
             if queued.end_attempt(await execute(False, *args, **options)):
                 return
 
-    await _run(request, attempt)
+    with closing(queued):
+        await _run(request, attempt)
     return queued.replies(raise_on_error)
 
 

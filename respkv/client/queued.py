@@ -10,7 +10,7 @@ from respkv.client.errors import ExpiredError, is_transient, unknown_outcome
 from respkv.client.request import Name, Request, current_request
 
 QUOTED_CHARACTERS_MAX: Final = 100
-GROUPED_COMMANDS_MIN: Final = 16  # fewer cost the server less with a ticket each
+GROUPED_COMMANDS_MIN: Final = 16  # for fewer, a ticket each costs little
 FRAMING_BYTES: Final = 12  # of an argument in RESP, at most
 
 
@@ -139,6 +139,11 @@ class Queued:
         self._request.is_in_doubt = False  # null: no attempt has run, and none will
         self._group = None  # perhaps only some are refused, or the server is older
         return False
+
+    def close(self) -> None:
+        """Undo the grouping of commands that are still queued, because there was no connection."""
+        if self._group and self._pipeline.command_stack:
+            self._pipeline.command_stack = self._calls
 
     def replies(self, raise_on_error: bool) -> list[Any]:
         """Return the replies, or raise the first error among them as redis-py would."""

@@ -4,6 +4,7 @@
 
 import time
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import Any
 
@@ -100,7 +101,8 @@ def _execute(
             if queued.end_attempt(execute(False, *args, **options)):
                 return
 
-    _run(request, attempt)
+    with closing(queued):
+        _run(request, attempt)
     return queued.replies(raise_on_error)
 
 

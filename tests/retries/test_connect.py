@@ -195,6 +195,19 @@ def test_a_long_pipeline_of_writes_counts_once_and_fails_command_by_command(loss
     assert wait(client.get("n")) == "40"
 
 
+async def test_a_long_pipeline_that_gets_no_connection_keeps_its_commands():
+    with respkv.Server() as server, LossyProxy() as proxy:
+        url, settings = f"redis://127.0.0.1:{proxy.port}", {"cluster": False, "retry_seconds": 0}
+        async with await respkv.connect_async(url, **settings) as client:
+            first, second = counting(respkv.connect(url, **settings), 20), counting(client, 20)
+            with pytest.raises(redis.ConnectionError):
+                first.execute()
+            with pytest.raises(redis.ConnectionError):
+                await second.execute()
+            proxy.target = server.port
+            assert first.execute() + await second.execute() == list(range(1, 41))
+
+
 def test_a_long_pipeline_needs_only_the_permissions_of_its_commands():
     with respkv.Server() as server:
         server.client().execute_command("ACL SETUSER ann on >p ~n +incrby")
