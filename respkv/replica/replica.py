@@ -121,9 +121,38 @@ class Replica(WritePath):
             self._move_reads_to_batch()
 
     def flush(self) -> None:
-        """End the turn: propose its batch, start its ReadIndex round, and apply what committed."""
+        """End the turn: propose its batch, start its ReadIndex round, and apply what committed.
+
+        The order of the phases matters:
+        - A new term is handled before proposing and applying: neither may use a keyspace that
+          holds the effects of an overwritten entry.
+        - Proposals and the ReadIndex round precede `_drain_raft`, which writes and sends them.
+        - Reads are served after `_drain_raft` has confirmed their round, and after `_advance_state`
+          has applied their index.
+        - Lost leadership is handled after that, as it moves all waiting reads into a batch.
+        - Waiting writes resume after applying has made room, and once the role is current.
+        - `_continue_proposing` follows all phases that can add commands, as expiry does.
+        """
         if self.is_script_running():
             return  # `flush` is called again when the script has finished
+        self._handle_new_term()
+        self._propose_unless_busy()
+        self._start_round()
+        if self.read_queue.has_open_round():
+            self.runtime.has_readers = True
+        self._drain_raft()
+        self._advance_state()
+        self._serve_reads()
+        self._sync_role()
+        self._report_leader()
+        self._resume_writes()
+        self._compact_memory()
+        self._log_expiry()
+        self._continue_proposing()
+        self._reads_without_quorum = self.is_sole_voter and self.serving and not self.is_ahead
+        self._time_read = False
+
+    def _handle_new_term(self) -> None:
         run = self.speculative_run
         if run is not None and self.raft.term_at(run.index) != run.term:
             self._lose_state()
@@ -131,7 +160,9 @@ class Replica(WritePath):
             # Commands that were held for a leader are replicated with the term's first entry.
             self._sync_role()
             self._report_leader()
-        # Group commit: all that arrives while earlier batches are in flight shares one entry.
+
+    def _propose_unless_busy(self) -> None:
+        """Group commit: all that arrives while earlier batches are in flight shares one entry."""
         if self._forwarder is not None and self.raft.role != LEADER:
             if not (self._forwarder.window.is_full and self.raft.leader_id):
                 self._propose_batch()
@@ -140,10 +171,8 @@ class Replica(WritePath):
                 self.log_writer.touch_when_synced(self)
         else:
             self._propose_batch()
-        self._start_round()
-        if self.read_queue.has_open_round():
-            self.runtime.has_readers = True
-        self._drain_raft()
+
+    def _advance_state(self) -> None:
         if self.raft.stored_commit_index > self.poison.marks[COMMITTED]:
             self.poison.marks[COMMITTED] = self.raft.stored_commit_index
         if self.raft.role != LEADER:
@@ -151,17 +180,19 @@ class Replica(WritePath):
         self._apply_committed()
         if self.leading_term and not self.log_clock.is_set:
             self._advance_log_clock()
-        self._serve_reads()
-        self._sync_role()
-        self._report_leader()
+
+    def _resume_writes(self) -> None:
         if self._backpressured:
             self._resume_backpressured()
         self.resolve_unproposed()
-        self._compact_memory()
+
+    def _log_expiry(self) -> None:
         if self.keyspace.seen_expired:
             self._expirer.remove_seen(self)
         if self.forwards_writes and self.leading_term:
             self._expirer.announce(self)
+
+    def _continue_proposing(self) -> None:
         has_waiting = self.proposals.has_unproposed or len(self.proposals.current.items) > 0
         if has_waiting and self._may_speculate() and not self.log_writer.syncing:
             self.log_writer.touch(self)
@@ -172,8 +203,6 @@ class Replica(WritePath):
             and (self.proposals.current.items or self.proposals.has_unproposed)
         ):
             self._propose_batch()  # commands that arrived while the window was full
-        self._reads_without_quorum = self.is_sole_voter and self.serving and not self.is_ahead
-        self._time_read = False
 
     def node_changed(self, node: int, up: bool) -> None:
         """Handle a peer going down or coming up."""
