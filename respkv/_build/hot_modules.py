@@ -18,7 +18,7 @@ EACH_COMMAND = {  # compiled with optimization
     "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),
-    "node/frontend/": ("connection", "dispatch", "multi", "once_pipeline"),
+    "node/frontend/": ("connection", "dispatch", "multi", "once", "once_pipeline"),
     "node/runtime/": ("asyncio_runtime",),
     "replica/": ("batch", "client"),
     "replica/apply/": ("replay", "transaction"),

@@ -22,8 +22,6 @@ from respkv.commands.table import (
     Argv,
     Command,
     keys_of,
-    resolve_logged,
-    unwrapped,
 )
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
@@ -69,8 +67,7 @@ def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, b
 
 
 def _called(command: Command, argv: Argv) -> tuple[Command, Argv]:
-    call = unwrapped(argv)
-    return (command, argv) if call is argv else (resolve_logged(call), call)
+    return (command, argv) if command.inner is None else (command.inner, argv[command.inner_at :])
 
 
 def _option_argument(argv: Argv, option: bytes) -> int:

@@ -50,8 +50,8 @@ HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.
 FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
 EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
 SPECULATIVE: Final = SCRIPT | HOST_DEPENDENT  # the leader executes it before it is logged
-
-ONCE_WORDS: Final = 3  # RESPKV.ONCE, a client and a ticket precede the command that it wraps
+# A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.
+NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | SCRIPT | NO_MULTI
 
 # Command tips that tell clients a reply can vary even though the data has not changed.
 VARIES: Final = ("nondeterministic_output",)
@@ -115,6 +115,8 @@ class Command:
         self.is_subcommand = "|" in name
         self.since = since
         self.former_arity = former_arity
+        self.inner: Command | None = None  # of a wrapper: the command that argv[inner_at:] calls
+        self.inner_at = 0
 
     def with_handler(self, handler: Handler) -> "Command":
         """Return a copy of this command with another handler."""
@@ -132,6 +134,7 @@ class Command:
             self.former_arity,
         )
         other.display_name = self.display_name
+        other.inner, other.inner_at = self.inner, self.inner_at
         return other
 
     def needs_upgrade(self, argument_count: int, semantics: int) -> bool:
@@ -190,12 +193,6 @@ def resolve_logged(argv: Argv) -> Command:
     """Resolve a logged command: like `resolve`, but INTERNAL commands are found too."""
     command = TABLE.get(argv[0])
     return command if command is not None and command.flags & INTERNAL else resolve(argv)
-
-
-def unwrapped(argv: Argv) -> Argv:
-    """Return the call that RESPKV.ONCE wraps, or any other call as it is."""
-    is_wrapped = len(argv) > ONCE_WORDS and len(argv[0]) == 11 and argv[0].upper() == b"RESPKV.ONCE"
-    return argv[ONCE_WORDS:] if is_wrapped else argv
 
 
 def resolve_subcommand(container: Command, argv: Argv) -> Command:

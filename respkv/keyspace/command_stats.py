@@ -3,6 +3,8 @@
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
+from respkv.keyspace.positions.requests import unwrapped
+
 STEPS: Final = 32  # histogram buckets per power of two
 MICROSECOND: Final = 1_000
 SECOND: Final = 1_000_000_000  # longer durations share the last bucket
@@ -122,24 +124,27 @@ class CommandStats:
         """
         now = self.clock()
         if self.on_replies is not None and replies:
-            self.on_replies(argvs, replies, client)
+            self.on_replies([unwrapped(argv) for argv in argvs], replies, client)
         spent = self._times_of(handler, argvs[0])
         if ends:
             for position, end in enumerate(ends):
                 if self._add(spent, 1, end - began):
-                    self.on_slow_call(handler, argvs[position], end - began, client)
+                    self._report_slow(handler, argvs[position], end - began, client)
                 began = end
         elif self._add(spent, calls, now - began):
             for argv in argvs[:calls]:
-                self.on_slow_call(handler, argv, (now - began) / calls, client)
+                self._report_slow(handler, argv, (now - began) / calls, client)
         return now
 
     def record_one(self, handler: Any, argv: list[bytes], began: float, client: object) -> float:
         """Like `record`, for a single call."""
         now = self.clock()
         if self._add(self._times_of(handler, argv), 1, now - began):
-            self.on_slow_call(handler, argv, now - began, client)
+            self._report_slow(handler, argv, now - began, client)
         return now
+
+    def _report_slow(self, handler: Any, argv: list[bytes], seconds: float, client: object) -> None:
+        self.on_slow_call(handler, unwrapped(argv), seconds, client)
 
     def _add(self, spent: CommandTimes, calls: int, total_seconds: float) -> bool:
         """Add calls that took equally long; return whether they were slow."""
@@ -168,8 +173,9 @@ class CommandStats:
 
     def name_of(self, handler: Any, argv: list[bytes]) -> str:
         """Return the name of the command that a handler runs."""
-        name = self._names.get(handler) or argv[0].decode(errors="replace").lower()
-        return argv[3].decode(errors="replace").lower() if name == "respkv.once" else name
+        call = unwrapped(argv)
+        name = self._names.get(handler) if call is argv else None
+        return name or call[0].decode(errors="replace").lower()
 
     def reset(self) -> None:
         """Reset all counts and times (CONFIG RESETSTAT)."""
@@ -182,8 +188,9 @@ class CommandStats:
         spent = self._by_handler.get(handler)
         if spent is not None:
             return spent
-        if argv[0] == b"RESPKV.ONCE":
-            return self._times_of(None, [argv[3]])
+        call = unwrapped(argv)
+        if call is not argv:
+            return self._times_of(None, call)
         is_named = handler in self._names
         spent = None if is_named else self._by_spelling.get(argv[0])
         if spent is None:

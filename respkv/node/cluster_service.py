@@ -26,8 +26,11 @@ class Mode(Protocol):
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""
 
-    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
-        """Take over a command that involves the other nodes. Return False for any other command."""
+    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
+        """Take over a command that involves the other nodes. Return False for any other command.
+
+        `sent` is the request that `argv` was decoded from, for dispatching it again.
+        """
 
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
@@ -61,7 +64,7 @@ class Standalone:
         """Return the only replica's snapshot manager."""
         return self._managers.copy()
 
-    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Return False: every command runs locally."""
         return False
 

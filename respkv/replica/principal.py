@@ -10,9 +10,10 @@ from typing import Final
 from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.common.import_guard import write_refusal
-from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged, unwrapped
+from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.requests import unwrapped
 from respkv.scripts.as_user import AsUser, permissions_in
 from respkv.scripts.shebang import sha_of
 from respkv.wire.reply import Reply
@@ -43,18 +44,19 @@ class Principal:
 
     def refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
         """Return the error if the current ACL, the change feed or an import forbids a command."""
-        if keyspace.watches_writes and (refused := write_refusal(keyspace, unwrapped(argv))):
+        return self._refusal(keyspace, unwrapped(argv))
+
+    def _refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
+        if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
             return refused
         if keyspace.has_feed and keyspace.feed.name in argv:
-            call = unwrapped(argv)
             try:
                 reader = permissions_in(keyspace, self.name)
-                check_feed_access(keyspace.feed, reader, resolve_logged(call), call)
+                check_feed_access(keyspace.feed, reader, resolve_logged(argv), argv)
             except CommandError as error:
                 return error.with_traceback(None)
         if self.version >= keyspace.users.version:
             return None
-        argv = unwrapped(argv)
         command = resolve_logged(argv)
         if command.flags & INTERNAL:
             return None
@@ -78,11 +80,12 @@ class Principal:
         """Wrap a handler so that it rechecks permissions, including those of a script's calls."""
 
         def run(keyspace: Keyspace, argv: Argv) -> Reply:
-            refusal = self.refusal(keyspace, argv)
+            call = unwrapped(argv)
+            refusal = self._refusal(keyspace, call)
             if refusal is not None:
                 raise refusal
             is_outdated = self.version < keyspace.users.version
-            if is_outdated and resolve_logged(unwrapped(argv)).flags & SCRIPT:
+            if is_outdated and resolve_logged(call).flags & SCRIPT:
                 return AsUser(self.name, handler)(keyspace, argv)
             return handler(keyspace, argv)
 

@@ -14,12 +14,12 @@ from respkv.commands.table import (
     keys_of,
     lookup,
     resolve_logged,
-    unwrapped,
 )
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
+from respkv.keyspace.positions.requests import unwrapped
 from respkv.replica.principal import PRINCIPAL_COMMAND
 from respkv.replica.protocol.forward import commands_of
 from respkv.wire.request import RequestParser

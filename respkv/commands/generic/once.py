@@ -5,6 +5,7 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
+from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     FAST,
     INTERNAL,
@@ -15,10 +16,11 @@ from respkv.commands.table import (
     Command,
     command,
     lookup,
+    resolve_logged,
 )
 from respkv.errors import CommandError, InvariantViolation, NoScript
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.positions.requests import Kept, deserialize, serialize, size_of
+from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
 
@@ -35,10 +37,16 @@ _crc32: Final = crc32  # compiled code would look it up each time
 _last_wrapped: Final[list[Command]] = []
 
 
-@command(name="RESPKV.ONCE", arity=-4, flags=WRITE | INTERNAL | FAST, group="internal")
+def _key_positions(argv: Argv) -> list[int]:
+    call = argv[ONCE_WORDS:]
+    return [ONCE_WORDS + at for spec in resolve_logged(call).specs for at in spec.find(call)]
+
+
+@command(name="RESPKV.ONCE", arity=-4, flags=WRITE | INTERNAL | FAST, group="internal",
+         specs=(KeySpec("", (0, 0, 0), unknown=True, finder=_key_positions),))  # fmt: skip
 def once(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the stored reply, or else run the command and store its reply."""
-    call = argv[3:]
+    call = argv[ONCE_WORDS:]
     is_logged = keyspace.applying
     checksum = _crc32(b"\0".join(call)) if is_logged else checksum_of(call)
     result = keyspace.requests.find(argv[1], argv[2], checksum)

@@ -15,7 +15,7 @@ from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
 from respkv.cluster.view import first_slot
-from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged, unwrapped
+from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged
 from respkv.errors import CommandError
 from respkv.http.backend.connection import (
     Login,
@@ -36,6 +36,7 @@ from respkv.http.problems import (
     unavailable,
     unknown_outcome,
 )
+from respkv.keyspace.positions.requests import unwrapped
 from respkv.keyspace.slots import slot_of
 from respkv.remote.refusals import (
     is_node_state,

@@ -8,11 +8,12 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 
 from respkv.commands.common.blocking import has_block_option
-from respkv.commands.table import Argv, unwrapped
+from respkv.commands.table import Argv
 from respkv.http.backend.client import Nodes, not_sent
 from respkv.http.backend.connection import checked
 from respkv.http.backend.key_order import in_order
 from respkv.http.problems import Problem
+from respkv.keyspace.positions.requests import unwrapped
 
 _NAME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9_.-]*")
 

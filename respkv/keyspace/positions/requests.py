@@ -18,6 +18,7 @@ from respkv.semantics import USER_QUOTA_SEMANTICS
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
+ONCE_WORDS: Final = 3  # RESPKV.ONCE, a client and a ticket precede the command that it wraps
 KEPT_MS: Final = 3_600_000  # after the client's last command
 BYTES_MAX: Final = 32 << 20  # of a user's records, and as much again of its large replies
 LARGE_BYTES: Final = 4_096  # the replies of a record are large if together they exceed this
@@ -47,6 +48,14 @@ MISMATCH: Final = b"ONCEMISMATCH this sequence was used for another command; use
 # None, an int, bytes or a str stand for themselves. A tuple holds any other reply in RESP2 and in
 # RESP3. A list holds the replies of a transaction.
 Kept = Any
+
+
+def unwrapped(argv: list[bytes]) -> list[bytes]:
+    """Return the call that RESPKV.ONCE wraps, or any other call as it is."""
+    if len(argv) <= ONCE_WORDS or len(argv[0]) != 11:
+        return argv
+    is_wrapped = argv[0] == b"RESPKV.ONCE" or argv[0].upper() == b"RESPKV.ONCE"
+    return argv[ONCE_WORDS:] if is_wrapped else argv
 
 
 class Result:

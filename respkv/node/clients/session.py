@@ -104,6 +104,10 @@ class Session(Client):
             wrapped = self._as_user[command] = command.with_handler(handler)
         return wrapped
 
+    def passes_checks(self, command: Command, argvs: list[Argv]) -> bool:
+        """Return whether every call of a run is certain to pass the dispatcher's checks."""
+        raise NotImplementedError
+
     def authenticate(self) -> None:
         """Mark the client as authenticated."""
         raise NotImplementedError

@@ -590,9 +590,10 @@ class ClusterCoordinator:
         """Return the snapshot manager of each local replica, including the metadata group's."""
         return list(self.partitions.snapshot_managers.values())
 
-    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Take over a command that replicated mode broadcasts, or that needs a peer's script."""
-        return self._broadcaster is not None and self._broadcaster.intercept(client, command, argv)
+        broadcaster = self._broadcaster
+        return broadcaster is not None and broadcaster.intercept(client, command, argv, sent)
 
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         """Confirm that the ACL is current. Before `start`, no peer is asked."""

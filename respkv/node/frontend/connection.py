@@ -148,7 +148,7 @@ class Connection(Dispatcher):
             self.write_follows = False
             # Only the first run can have begun in earlier data.
             if len(data) + len(runs[0][1]) >= node.large_request_bytes:
-                node.slow_calls.record_requests(self, runs)
+                self.record_large_requests(runs)
             if not parser.held or self.closing:
                 break
             runs = parser.feed(b"")

@@ -11,14 +11,11 @@ from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.feed import check_stream_name
 from respkv.commands.table import (
     ADMIN,
-    BLOCKING,
     CONNECTION,
     INTERNAL,
     MAY_REPLICATE,
-    MAY_STORE,
     NO_AUTH,
-    NO_MULTI,
-    ONCE_WORDS,
+    NOT_ORDINARY,
     READONLY,
     SCRIPT,
     TABLE,
@@ -26,9 +23,9 @@ from respkv.commands.table import (
     Command,
     lookup,
     resolve,
-    unwrapped,
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
+from respkv.keyspace.positions.requests import unwrapped
 from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
@@ -42,13 +39,10 @@ from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, is_error
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-# A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.
-NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | SCRIPT | NO_MULTI
 NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
 ECHOES: Final = frozenset((b"PING", b"ECHO"))  # their replies depend only on their arguments
 # RESP2 cannot distinguish a message from a reply, so a subscriber may send only these commands.
@@ -73,7 +67,7 @@ class Dispatcher(Session):
         self.multi = Multi(node)
         self._prepared: PreparedPermissions | None = None  # those of `permissions`
         self._blocked_timer: Timer | None = None
-        self._once_id = self._once_record = b""  # the last call of `once.record_name`
+        self._once = once.FastPath()
         self._is_deferred = False  # the current command will be dispatched again
         # Takes effect once all commands that were allowed under the older ACL are answered.
         self._next_principal = self.principal
@@ -88,7 +82,7 @@ class Dispatcher(Session):
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
         command = TABLE.get(argvs[0][0])
-        if command is not None and self._passes_checks(command, argvs):
+        if command is not None and self.passes_checks(command, argvs):
             if not command.flags & NOT_ORDINARY:
                 if self._submit_ordinary(command, argvs, raw):
                     return
@@ -96,10 +90,14 @@ class Dispatcher(Session):
                 return
             if len(argvs) == 1:
                 self._count(command, 1)
-                self._run(command, argvs[0])
+                self._run(command, argvs[0], argvs[0])
                 return
-        elif command is _ONCE and self._submit_once(argvs, raw):
-            return
+        elif command is _ONCE:
+            if once.is_mixed(argvs):
+                self._dispatch_each(argvs)
+                return
+            if self._once.submit(self.node, self, argvs, raw):
+                return
         for position, argv in enumerate(argvs):
             self._dispatch_checked(argv)
             if self.closing:
@@ -108,9 +106,19 @@ class Dispatcher(Session):
                 self.wait_with(argvs[position + 1 :])
                 break
 
+    def record_large_requests(self, runs: list[Run]) -> None:
+        """Pass the requests of large runs to the command log."""
+        if not self.authenticated:
+            return
+        for argvs, raw in runs:
+            if len(raw) >= self.node.config["commandlog-request-larger-than"]:
+                for argv in argvs:
+                    size = len(raw if len(argvs) == 1 else encode_command(argv))
+                    self.node.slow_calls.record_request(self, unwrapped(argv), size)
+
     # --- the fast path -----------------------------------------------------------------------
 
-    def _passes_checks(self, command: Command, argvs: list[Argv]) -> bool:
+    def passes_checks(self, command: Command, argvs: list[Argv]) -> bool:
         """Return whether `_dispatch_checked` would certainly let every command of a run pass."""
         node = self.node
         count = len(argvs[0])
@@ -156,42 +164,6 @@ class Dispatcher(Session):
             node.router.submit_write(self, command, argvs, raw)
         else:
             node.router.submit_read(self, command, argvs)
-        return True
-
-    def _submit_once(self, argvs: list[Argv], raw: bytes) -> bool:
-        """Submit a run of RESPKV.ONCE; return False unless it wraps ordinary writes with keys."""
-        node, first = self.node, argvs[0]
-        if len(first) <= ONCE_WORDS or first[0] != _ONCE.name:
-            return False
-        client_id, name = first[1], first[ONCE_WORDS]
-        for argv in argvs:
-            if argv[ONCE_WORDS] != name or argv[1] != client_id:
-                self._dispatch_each(argvs)
-                return True
-        command = TABLE.get(name)
-        checked = [first] if self._prepared is None else argvs
-        if (
-            command is None
-            or command.flags & (NOT_ORDINARY | WRITE) != WRITE
-            or not command.keys[0]
-            or self.transaction is not None
-            or self.tracking is not None
-            or node.memory.refuses
-            or node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS
-            or not self._passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
-        ):
-            return False
-        if client_id != self._once_id:
-            self._once_id, self._once_record = client_id, once.record_name(self, client_id)
-        record = self._once_record
-        if not record:
-            return False
-        if record != client_id:
-            for argv in argvs:
-                argv[1] = record
-            raw = b"".join([encode_command(argv) for argv in argvs])
-        self._count(command, len(argvs))
-        node.router.submit_write(self, once.wrapper_of(command, True), argvs, raw)
         return True
 
     def _dispatch_each(self, argvs: list[Argv]) -> None:
@@ -300,9 +272,9 @@ class Dispatcher(Session):
             command = without_touch(command)
         self.multi.needs_recheck = True
         if node.monitors:
-            self._run_monitored(command, sent)
+            self._run_monitored(command, argv, sent)
         else:
-            self._run(command, sent)
+            self._run(command, argv, sent)
 
     def _check_while_loading(self, command: Command, argv: Argv) -> None:
         """Raise LOADING unless the ACL known at startup suffices to authorize this command."""
@@ -312,39 +284,41 @@ class Dispatcher(Session):
         ):
             raise CommandError(self.node.readiness.loading_error)
 
-    def _run_monitored(self, command: Command, argv: Argv) -> None:
+    def _run_monitored(self, command: Command, argv: Argv, sent: Argv) -> None:
         """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""
         monitors, queued = self.node.monitors, self.transaction
-        self._run(command, argv)
+        self._run(command, argv, sent)
         if self._is_deferred or (queued is not None and self.transaction is not None):
             return
         if queued is not None and command.name == b"EXEC":
             for _, queued_argv, _ in queued.commands:
                 monitors.report(self, resolve(queued_argv), queued_argv)
-        monitors.report(self, command, unwrapped(argv))
+        monitors.report(self, command, unwrapped(sent))  # `argv` has EXEC for a wrapped DISCARD
 
-    def _run(self, command: Command, argv: Argv) -> None:
-        """Run or queue one command that has passed all checks."""
+    def _run(self, command: Command, argv: Argv, sent: Argv) -> None:
+        """Run or queue one command that has passed all checks; `sent` is `argv` with any ticket."""
         node, name, transaction = self.node, command.name, self.transaction
         self._is_deferred = False
         if name == b"EXEC":
             if self.multi.runs_alone and not node.router.is_idle(self):
-                self._wait_until_answered(command, argv)
+                self._wait_until_answered(command, sent)
             else:
-                self.multi.execute(self, argv)
+                self.multi.execute(self, sent)
         elif self.awaited_message and name.endswith(b"SUBSCRIBE"):
             # Its earlier messages must find the subscriptions that it had when it sent them.
             self._retry_soon(command, argv)
         elif (
             command.flags & (CONNECTION | SCRIPT)
             and name != b"MULTI"
-            and node.mode.intercept_command(self, command, argv)
+            and node.mode.intercept_command(self, command, argv, sent)
         ):
             return
         elif transaction is not None and name not in (b"DISCARD", b"RESET", b"QUIT"):
             self.multi.queue(self, transaction, command, argv)
         elif command.flags & CONNECTION:
             self._run_on_connection(command, argv)
+        elif sent is not argv:
+            once.submit(node, self, command, sent)
         else:
             self._submit(command, argv)
         if not self._is_deferred:
@@ -358,9 +332,6 @@ class Dispatcher(Session):
     def _submit(self, command: Command, argv: Argv) -> None:
         """Submit one data command."""
         node = self.node
-        if unwrapped(argv) is not argv:
-            once.submit(node, self, command, argv)
-            return
         if may_wait(command, argv):
             node.router.submit_write(self, command, [argv], encode_command(argv))
             if not self.is_waiting:  # else it is held for a leader, and is dispatched again
@@ -479,7 +450,6 @@ class Dispatcher(Session):
         """Run later commands as this user, with its permissions."""
         self.user_name = name = principal.name
         self._next_principal = principal
-        self._once_id = self._once_record = b""
         if name != self.principal.name or principal.version < self.principal.version:
             self.principal = principal
         may_do_all = user.is_unrestricted

@@ -1,6 +1,5 @@
 """Admits RESPKV.ONCE. The dispatcher checks the wrapped command as if it had been sent alone."""
 
-from functools import cache, partial
 from typing import Final
 
 from respkv.acl.user import DEFAULT
@@ -16,7 +15,7 @@ from respkv.commands.table import (
     INTERNAL,
     MAY_STORE,
     MOVABLE_KEYS,
-    ONCE_WORDS,
+    NOT_ORDINARY,
     READONLY,
     SCRIPT,
     SKIP_MONITOR,
@@ -29,6 +28,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, NeedsUpgrade, WrongArity
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.requests import ONCE_WORDS
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
@@ -46,6 +46,57 @@ CLIENT_ID_BYTES_MAX: Final = 128
 BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
 IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
 NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
+_write_wrappers: Final[dict[Command, Command]] = {}  # caches of `_wrapper_of`
+_read_wrappers: Final[dict[Command, Command]] = {}
+
+
+class FastPath:
+    """Submits one connection's runs of RESPKV.ONCE as a whole."""
+
+    def __init__(self) -> None:
+        self._user = self._client_id = self._record = b""  # the last call of `record_name`
+
+    def submit(self, node: Node, session: Session, argvs: list[Argv], raw: bytes) -> bool:
+        """Submit a run that is not mixed; return False unless it wraps ordinary writes with keys."""
+        first = argvs[0]
+        if len(first) <= ONCE_WORDS or first[0] != ONCE.name:
+            return False
+        client_id, command = first[1], TABLE.get(first[ONCE_WORDS])
+        checked = [first] if session.permissions is None else argvs
+        if (
+            command is None
+            or command.flags & (NOT_ORDINARY | WRITE) != WRITE
+            or not command.keys[0]
+            or session.transaction is not None
+            or session.tracking is not None
+            or node.memory.refuses
+            or node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS
+            or not session.passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
+        ):
+            return False
+        if client_id != self._client_id or session.user_name != self._user:
+            self._user, self._client_id = session.user_name, client_id
+            self._record = record_name(session, client_id)
+        record = self._record
+        if not record:
+            return False
+        if record != client_id:
+            for argv in argvs:
+                argv[1] = record
+            raw = b"".join([encode_command(argv) for argv in argvs])
+        session.last_command = command.display_name
+        node.command_stats.call(command.display_name, len(argvs))
+        node.router.submit_write(session, _wrapper_of(command, True), argvs, raw)
+        return True
+
+
+def is_mixed(argvs: list[Argv]) -> bool:
+    """Return whether the calls of a run differ in their client id or in the wrapped command."""
+    first = argvs[0]
+    if len(first) <= ONCE_WORDS:
+        return False
+    client_id, name = first[1], first[ONCE_WORDS]
+    return any(argv[ONCE_WORDS] != name or argv[1] != client_id for argv in argvs)
 
 
 def wrapped_call(argv: Argv) -> Argv:
@@ -110,7 +161,7 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
         command, call = node.scripts.with_source(command, call)
     argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]
     writes = is_logged(command, call)
-    wrapper = wrapper_of(resolve_wrapped(call), writes)
+    wrapper = _wrapper_of(resolve_wrapped(call), writes)
     if node.memory.refuses and writes and command.flags & DENYOOM:
         node.router.submit_read(session, wrapper.with_handler(_recall), [argv])
         return
@@ -118,23 +169,25 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     node.router.submit_write(session, wrapper, [argv], encode_command(argv))
 
 
-@cache
-def wrapper_of(command: Command, writes: bool) -> Command:
+def _wrapper_of(command: Command, writes: bool) -> Command:
     """Return RESPKV.ONCE with the flags and the keys of the command that it wraps."""
+    wrappers = _write_wrappers if writes else _read_wrappers
+    wrapper = wrappers.get(command)
+    if wrapper is not None:
+        return wrapper
     flags = command.flags & ~(BLOCKING | MAY_STORE) | WRITE
     if not writes:  # replicas may answer a read differently, so the leader logs its reply
         flags = flags & ~DENYOOM | READONLY | HOST_DEPENDENT
     first, last, step = command.keys
     if flags & MOVABLE_KEYS or not first:
-        spec = KeySpec("", (0, 0, 0), unknown=True, finder=partial(_key_positions, command))
+        spec = ONCE.specs[0]
     else:
         spec = KeySpec("", (first + ONCE_WORDS, last + ONCE_WORDS if last > 0 else last, step))
     name = f"RESPKV.ONCE {command.display_name}"
-    return Command(name, once, ONCE.arity, flags, (spec,), command.group, (), ())
-
-
-def _key_positions(command: Command, argv: Argv) -> list[int]:
-    return [ONCE_WORDS + at for spec in command.specs for at in spec.find(argv[ONCE_WORDS:])]
+    wrapper = Command(name, once, ONCE.arity, flags, (spec,), command.group, (), ())
+    wrapper.inner, wrapper.inner_at = command, ONCE_WORDS
+    wrappers[command] = wrapper
+    return wrapper
 
 
 def _recall(keyspace: Keyspace, argv: Argv) -> Reply:

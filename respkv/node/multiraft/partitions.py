@@ -10,7 +10,7 @@ from respkv.cluster.rpc import NODE_KINDS, RpcMessage
 from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
 from respkv.commands.routing import slot_of_command
-from respkv.commands.table import resolve_logged, unwrapped
+from respkv.commands.table import resolve_logged
 from respkv.consensus.election_timer import TICK_MS
 from respkv.consensus.messages import HEARTBEAT, Message
 from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
@@ -482,7 +482,7 @@ class PartitionPeers(Peers):
         ):  # part of a fan-out, which replies to the client itself
             return SlotNotServed().text
         view = self._partitions.view
-        slot, argv = -1, unwrapped(argv)
+        slot = -1
         with contextlib.suppress(CommandError):  # EXEC: any of the partition's slots will do
             slot = slot_of_command(resolve_logged(argv), argv)
         if slot < 0:

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from respkv.acl.visibility import stats_shown_to
-from respkv.commands.table import SCRIPT, Command, resolve, unwrapped
+from respkv.commands.table import SCRIPT, Command, resolve
 from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.dispatch import LATER
@@ -146,10 +146,10 @@ class Broadcaster:
 
     # --- commands of clients -----------------------------------------------------------------
 
-    def intercept(self, client: Session, command: Command, argv: Argv) -> bool:
+    def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:
-            return is_evalsha(command) and self._fetch_script(client, command, argv)
+            return is_evalsha(command) and self._fetch_script(client, command, argv, sent)
         combine = BROADCAST_COMMANDS.get(command.name)
         if combine is None or client.transaction is not None:
             return False
@@ -219,9 +219,9 @@ class Broadcaster:
 
         self._call([self._view.own_number, *self._view.reachable_peers()], argv, paused)
 
-    def _fetch_script(self, client: Session, command: Command, argv: Argv) -> bool:
+    def _fetch_script(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Fetch a script that is missing locally from peers; return whether the client waits."""
-        name = unwrapped(argv)[1].lower()
+        name = argv[1].lower()
         scripts = self._node.scripts
         if scripts.knows(name) or name == self._missing_script:
             return False
@@ -238,7 +238,7 @@ class Broadcaster:
             self._missing_script = b""
 
         self._node.command_stats.call(command.display_name, -1)  # it is counted again when it runs
-        client.wait_with([argv])
+        client.wait_with([sent])
         self._call(self._view.reachable_peers(), [GET_SCRIPT, name, WITH_PIN], fetched)
         return True
 

@@ -8,7 +8,7 @@ from typing import Final
 from respkv.acl.user import User
 from respkv.acl.visibility import REDACTED, shown_to
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup, unwrapped
+from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup
 from respkv.config import Config
 from respkv.keyspace.command_stats import SLOW_NEVER, CommandStats
 from respkv.node.clients.session import Session
@@ -16,7 +16,7 @@ from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.stats.latency import Latency
 from respkv.replica.apply.transaction import DeferredReply
 from respkv.wire.reply import Reply, encode_into
-from respkv.wire.run import Argv, Run, encode_command
+from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import is_long
 
 SLOW: Final = b"slow"
@@ -155,7 +155,7 @@ class SlowCommandRecorder:
         self._stats.on_replies = self._record_replies if measures_replies else None
 
     def _record_slow(self, _: object, argv: Argv, seconds: float, client: object) -> None:
-        command = lookup(unwrapped(argv)[0])
+        command = lookup(argv[0])
         if command is None or command.flags & (INTERNAL | SKIP_SLOWLOG):
             return
         if client is not None and _session_of(client) is None:
@@ -166,15 +166,9 @@ class SlowCommandRecorder:
             kind = "fast-command" if command.flags & FAST else "command"
             self.latency.add(kind, now, microseconds // 1000)
 
-    def record_requests(self, client: Session, runs: list[Run]) -> None:
-        """Log those of a client's requests that are large."""
-        if not client.authenticated:
-            return
-        for argvs, raw in runs:
-            if len(raw) >= self._config["commandlog-request-larger-than"]:
-                for argv in argvs:
-                    size = len(raw if len(argvs) == 1 else encode_command(argv))
-                    self._add(LARGE_REQUEST, size, argv, client)
+    def record_request(self, client: Session, argv: Argv, size: int) -> None:
+        """Log a request of `size` bytes if it is large."""
+        self._add(LARGE_REQUEST, size, argv, client)
 
     def _record_replies(self, argvs: list[Argv], replies: list[Reply], client: object) -> None:
         session = _session_of(client)
@@ -201,7 +195,6 @@ class SlowCommandRecorder:
         threshold, max_length = _OPTIONS[kind]
         if not (argv and 0 <= self._config[threshold] <= amount):
             return
-        argv = unwrapped(argv)
         command = lookup(argv[0])
         if command is None or command.flags & INTERNAL:
             return

@@ -15,7 +15,6 @@ from respkv.commands.table import (
     WRITE,
     Command,
     resolve_logged,
-    unwrapped,
 )
 from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, Discarded, HugeCommand
@@ -85,8 +84,8 @@ class WritePath(ReadPath):
         if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
                 return
-        elif len(raw) > RECORDED_WRITE_BYTES and len(call := unwrapped(argvs[0])) > 1:
-            self._record_cost(client.db, call[1], UNPACKED_FACTOR * len(raw))
+        elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > command.inner_at + 1:
+            self._record_cost(client.db, argvs[0][command.inner_at + 1], UNPACKED_FACTOR * len(raw))
         self._blocked.log_saved_unblocks(self)
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
