@@ -57,12 +57,12 @@ def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
         for argv in commands:
             pipeline.append(encode_command(argv))
             if len(pipeline) == PER_PIPELINE:
-                client.send(b"".join(pipeline))
+                client.send_bytes(b"".join(pipeline))
                 for _ in range(waiting):
                     client.reply()
                 waiting = len(pipeline)
                 pipeline = []
-        client.send(b"".join(pipeline))
+        client.send_bytes(b"".join(pipeline))
         for _ in range(waiting + len(pipeline)):
             client.reply()
 

@@ -67,7 +67,7 @@ class LoadedCluster:
 
     def stop(self, node: Node) -> None:
         """Stop the node with SIGTERM: it transfers leadership and exits."""
-        node.stop()
+        node.close()
 
 
 def writers_tags() -> list[str]:

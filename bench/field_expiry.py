@@ -7,7 +7,6 @@ from bench.harness.client import Client, probe
 from bench.harness.processes import Build, running
 from bench.report import Figure, Goal, both_builds
 from bench.scenarios import PAUSE_MS_MAX
-from respkv.wire.run import encode_command
 
 FIELDS = 1_000_000
 BATCH = 1_000  # fields in one pipeline
@@ -60,6 +59,4 @@ def _fill(client: Client, per_hash: int, has_lasting: bool, deadline_ms: int) ->
             argvs.append([b"HSETEX", key, *options, *items])
             if has_lasting:
                 argvs.append([b"HSET", key, b"lasting", b"value"])
-        client.send(b"".join(map(encode_command, argvs)))
-        for _ in argvs:
-            client.reply()
+        client.pipeline(*argvs)

@@ -71,7 +71,7 @@ def huge_commands(bench: Bench) -> list[Figure]:
     }
 
     def call(client: Client, command: bytes) -> None:
-        client.send(command)
+        client.send_bytes(command)
         client.reply()
 
     def expect_refusal(client: Client, command: bytes) -> None:

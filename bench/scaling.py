@@ -18,7 +18,6 @@ from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.cluster.info_parser import parse_partitions
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
-from respkv.wire.run import encode_command
 
 CLIENTS = 32
 KEYS = 1_000_000
@@ -239,6 +238,4 @@ def _fill(nodes: ScalableNodes, keys: int, value: bytes) -> None:
                 for start in share[::FILL_COMMANDS]:
                     numbers = share[start : start + FILL_COMMANDS]
                     argvs = [[b"SET", b"{%b}:%d" % (tag.encode(), at), value] for at in numbers]
-                    client.send(b"".join(map(encode_command, argvs)))
-                    for _ in argvs:
-                        client.reply()
+                    client.pipeline(*argvs)

@@ -8,7 +8,6 @@ from bench.harness.client import Client, fill, percentile, probe
 from bench.harness.driver import drive, driver_command_line
 from bench.harness.processes import Build, Server, running
 from bench.report import COMPILED, FASTEST, PURE, REDIS, Figure, Goal, both_builds
-from respkv.wire.run import encode_command
 
 KEYS = 1_000_000
 VALUE = b"x" * 64
@@ -142,11 +141,11 @@ def pauses(bench: Bench) -> list[Figure]:
             quiet = probe(server.port, 10)
             plain.add(build.name, percentile(quiet, 0.999))
             collection.add(build.name, quiet[-1])
-            saved = probe(server.port, 10, lambda client: client.send(b"BGSAVE\r\n"))
+            saved = probe(server.port, 10, lambda client: client.send_bytes(b"BGSAVE\r\n"))
             snapshot.add(build.name, percentile(saved, 0.999) - percentile(quiet, 0.999))
             _fill_expiring(server.port)
             expiry.add(build.name, probe(server.port, 6)[-1])
-            flushed = probe(server.port, 4, lambda client: client.send(b"FLUSHALL ASYNC\r\n"))
+            flushed = probe(server.port, 4, lambda client: client.send_bytes(b"FLUSHALL ASYNC\r\n"))
             flush.add(build.name, flushed[-1])
 
     bench.run_rounds("pauses", measure)
@@ -162,9 +161,7 @@ def _fill_expiring(port: int) -> None:
                 [b"SET", b"expiring:%d" % number, VALUE, b"PXAT", deadline]
                 for number in range(start, start + 1_000)
             ]
-            client.send(b"".join(map(encode_command, argvs)))
-            for _ in argvs:
-                client.reply()
+            client.pipeline(*argvs)
 
 
 SCENARIOS: dict[str, Callable[[Bench], list[Figure]]] = {

@@ -16,7 +16,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.driver import DriverProcess
 from bench.harness.loads import compiled_load
-from bench.harness.processes import START_SECONDS, Build, Process, running
+from bench.harness.processes import START_SECONDS, Build, MeasuredProcess, running
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
 from bench.report import BASELINE, Figure, Goal, both_builds
 
@@ -35,7 +35,7 @@ _REPLAY = re.compile(r"of which ([\d.]+) s to replay the log")
 class _Target:
     """The node that is measured, and the arguments that spread the load over its cluster."""
 
-    process: Process
+    process: MeasuredProcess
     port: int
     endpoints: list[str]
     command_line: str

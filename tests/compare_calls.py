@@ -21,10 +21,11 @@ from respkv.commands.table import INTERNAL, TABLE, resolve
 from respkv.errors import CommandError
 from tests.commands.cases import command_cases, session_scripts
 from tests.commands.comparison import comparable
-from tests.commands.reference import Argv, RawConnection, Server, split
+from tests.commands.reference import Argv, Server, split
 from tests.commands.sessions import replies
-from tests.conftest import ServerProcess
+from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster, LocalNode
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.clients.test_long_scripts import FOR_EVER, begin
 from tests.node.test_against_redis import SCRIPTS, play
@@ -181,9 +182,7 @@ def sessions(one: Server, other: Server) -> Compared:
 def node_scripts(one: Path, other: Path) -> Compared:
     """Replay the scripts for the node's own commands."""
     for number, script in enumerate(SCRIPTS):
-        played = [
-            play(partial(RawConnection, path), script, 2 + number % 2) for path in (one, other)
-        ]
+        played = [play(partial(BytesClient, path), script, 2 + number % 2) for path in (one, other)]
         for (line, reply), (_, others) in zip(*played, strict=True):
             yield split(line.partition("> ")[2]), reply, others
 
@@ -211,7 +210,7 @@ def rewrite(build: Build) -> bytes:
 
 def monitor(build: Build) -> bytes:
     """Return the reply to MONITOR, on a separate connection."""
-    with closing(RawConnection(build.path)) as connection:
+    with BytesClient(build.path) as connection:
         return connection.call([b"MONITOR"])
 
 

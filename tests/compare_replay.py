@@ -7,7 +7,6 @@ transaction, and in a script that stores the reply. It is killed, and this versi
 """
 
 import argparse
-import socket
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -20,11 +19,10 @@ from tests.commands.generated_calls import CallGenerator
 from tests.commands.newer.versions import is_changed
 from tests.commands.reference import Argv
 from tests.commands.test_every_command import is_deterministic
-from tests.conftest import ServerProcess
 from tests.fuzz.commands_search import declared
-from tests.harness.client import RawClient
+from tests.harness.client import Client
+from tests.harness.process import ServerProcess
 from tests.harness.releases import unpack
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 STORE_REPLY = b"redis.call('SET', KEYS[1], cjson.encode({redis.pcall(unpack(ARGV))}))"
 CHANGED_READS = ["SADD s 3 1 2", "SSCAN s 0", "ZADD z 1 a 2 b 0 d", "ZLEXCOUNT z - (c"]
@@ -56,8 +54,7 @@ def contents(
     server: ServerProcess, calls: Iterator[list[Argv]]
 ) -> tuple[bytes, dict[bytes, bytes]]:
     """Send the calls; return the digest of the data, and the DUMP of every key."""
-    address = "127.0.0.1", server.port
-    with RawClient(socket.create_connection(address, WAIT_TIMEOUT_SECONDS)) as client:
+    with Client(server.port) as client:
         for pipeline in calls:
             client.pipeline(*pipeline)
         digest, keys = client.pipeline("DEBUG DIGEST", "KEYS *")
@@ -79,7 +76,7 @@ def main() -> int:
         old.python, old.source = sys.executable, unpack(arguments.released, Path(scratch))
         with old:
             old_digest, before = contents(old, pipelines(arguments.count))
-            old.lose_power()
+            old.kill_group()
         assert not list(old.directory.rglob("snapshot-*")), "a snapshot would hide the log"
         with new:
             new_digest, after = contents(new, iter(()))

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 
 
 def test_a_server_keeps_an_acknowledged_write_through_kill_9(tmp_path: Path) -> None:

@@ -44,7 +44,7 @@ def feed(bench: Bench) -> list[Figure]:
 
 def _delays_ms(writer: Client, reader: Client) -> tuple[float, float]:
     """Return the times from a write, and from its reply, until the reader has the event."""
-    reader.send(_WAIT)
+    reader.send_bytes(_WAIT)
     while b"\nblocked_clients:1" not in writer.call(b"INFO", b"clients"):
         pass
     sent = time.perf_counter()

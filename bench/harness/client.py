@@ -1,54 +1,35 @@
-"""A blocking RESP client for filling a server, probing its latency and reading INFO."""
+"""Fills a server, probes its latency and reads INFO."""
 
 import socket
 import time
 from collections.abc import Callable, Iterator
 
 from respkv.wire.run import encode_command
+from tests.harness.client import Client as BaseClient
 
 REPLY_TIMEOUT_SECONDS = 120
 FILL_COMMANDS = 200  # in one pipeline
 
 
-class Client:
-    """A connection that returns replies as bytes and raises on error replies."""
+class Client(BaseClient):
+    """Returns replies as bytes and raises on errors, so that no refused command is measured."""
 
     def __init__(self, port: int, timeout_seconds: float = REPLY_TIMEOUT_SECONDS) -> None:
-        self._socket = socket.create_connection(("127.0.0.1", port), timeout_seconds)
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._file = self._socket.makefile("rb", 1 << 16)
-
-    def __enter__(self) -> "Client":
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._file.close()
-        self._socket.close()
+        super().__init__(port, timeout_seconds)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def call(self, *argv: bytes) -> bytes:
-        """Send one command and return its reply (of a simple type or a bulk string)."""
-        self.send(encode_command(list(argv)))
+        """Send one command and return its reply."""
+        self.send(*argv)
         return self.reply()
-
-    def send(self, data: bytes) -> None:
-        """Send already encoded commands."""
-        self._socket.sendall(data)
 
     def reply(self) -> bytes:
         """Read one reply. The items of an array are joined with spaces.
 
         Raises:
-            RuntimeError: the reply is an error or of an unsupported type.
+            RuntimeError: the reply is an error or of an unsupported type, or the server closed.
         """
-        line = self._file.readline()
-        if line[:1] == b"$":
-            size = int(line[1:])
-            return self._file.read(size + 2)[:-2] if size >= 0 else b""
-        if line[:1] == b"*":
-            return b" ".join([self.reply() for _ in range(int(line[1:]))])
-        if line[:1] not in (b"+", b":", b"_"):
-            raise RuntimeError(f"unexpected reply: {line!r}")
-        return line[1:-2]
+        return _flattened(super().reply())
 
     def info(self, field: str) -> str:
         """Return one field of INFO."""
@@ -57,6 +38,18 @@ class Client:
             if name == field:
                 return text
         raise RuntimeError(f"INFO has no field {field}")
+
+
+def _flattened(reply: object) -> bytes:
+    if isinstance(reply, bytes):
+        return reply
+    if isinstance(reply, int):
+        return b"%d" % reply
+    if isinstance(reply, list):
+        return b" ".join([_flattened(item) for item in reply])
+    if reply is None:
+        return b""
+    raise RuntimeError(f"unexpected reply: {reply}")
 
 
 def fill_commands(keys: int, value: bytes, first: int = 0) -> Iterator[tuple[bytes, int]]:
@@ -74,7 +67,7 @@ def fill(port: int, keys: int, value: bytes) -> None:
     with Client(port) as client:
         waiting = 0
         for data, count in fill_commands(keys, value):
-            client.send(data)
+            client.send_bytes(data)
             for _ in range(waiting):
                 client.reply()
             waiting = count
@@ -101,7 +94,7 @@ def probe(
             if event is not None and before - started > seconds / 10:
                 event(other)
                 event = None
-            client.send(command)
+            client.send_bytes(command)
             client.reply()
             after = time.perf_counter()
             latencies.append((after - before) * 1e3)

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from bench.harness.client import Client
 from tests.harness.ports import listening_port
+from tests.harness.process import Process
 
 START_SECONDS = 300  # allows for recovery from a large log
-STOP_SECONDS = 30
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _CPU_CLOCK = 2  # clock of utime + stime in nanoseconds; /proc has only 10 ms ticks
 _PR_SET_PDEATHSIG = 1
@@ -54,46 +54,27 @@ class Build:
         return " ".join(word or "''" for word in argv)
 
 
-class Process:
-    """A server process that can be launched, signalled and measured through /proc."""
+class MeasuredProcess(Process):
+    """A server process that is measured through /proc."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.log = directory.parent / f"{directory.name}.log"
-        self.process: subprocess.Popen[bytes]
+        super().__init__(directory.parent / f"{directory.name}.log")
 
     def launch(self, command: list[str]) -> None:
         """Start the process without waiting for it to listen."""
         self.directory.mkdir(parents=True, exist_ok=True)
-        with self.log.open("ab") as output:
-            self.process = subprocess.Popen(
-                command,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                cwd=self.directory.parent,
-                env=_environment(),
-                preexec_fn=die_with_parent,
-            )
+        self.spawn(
+            command,
+            stdin=subprocess.DEVNULL,
+            cwd=self.directory.parent,
+            env=_environment(),
+            preexec_fn=die_with_parent,
+        )
 
     def log_end(self) -> str:
         """Return the last lines of the process's log."""
-        return self.log.read_text(errors="replace")[-2000:]
-
-    def kill(self) -> None:
-        """Kill the process with SIGKILL and wait for it."""
-        self.process.kill()
-        self.process.wait()
-
-    def stop(self) -> None:
-        """Stop the process with SIGTERM, or with SIGKILL after STOP_SECONDS."""
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGCONT)
-            self.process.terminate()
-            try:
-                self.process.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:
-                self.kill()
+        return self.log_text()[-2000:]
 
     def cpu_seconds(self) -> float:
         """Return the CPU time of the server and its children, including those that exited."""
@@ -132,7 +113,7 @@ class Process:
         return found
 
 
-class Server(Process):
+class Server(MeasuredProcess):
     """A standalone server of one build, started by `running`."""
 
     def __init__(self, build: Build, directory: Path, policy: str, *more: str) -> None:
@@ -199,6 +180,5 @@ def running(build: Build, scratch: Path, policy: str, *more: str) -> Iterator[Se
         server.start()
         yield server
     finally:
-        if hasattr(server, "process"):
-            server.stop()
+        server.close()
         shutil.rmtree(home, ignore_errors=True)

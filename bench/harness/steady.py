@@ -21,7 +21,7 @@ def steady_bursts(
         started = time.perf_counter()
         for burst in itertools.count():
             time.sleep(max(0.0, started + burst * interval_seconds - time.perf_counter()))
-            client.send(data)
+            client.send_bytes(data)
             for _ in range(size):
                 client.reply()
             yield

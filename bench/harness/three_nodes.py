@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.harness.client import Client
-from bench.harness.processes import Build, Process
+from bench.harness.processes import Build, MeasuredProcess
 from respkv.keyspace.slots import slot_of
 from tests.harness.ports import listening_port
 
@@ -35,7 +35,7 @@ def even_tags(count: int = TAGS) -> list[str]:
     return [found[index] for index in range(count)]
 
 
-class Node(Process):
+class Node(MeasuredProcess):
     """A node's process, ports and command line."""
 
     def __init__(self, directory: Path) -> None:
@@ -278,5 +278,4 @@ def running_nodes(nodes: Nodes) -> Iterator[None]:
         yield
     finally:
         for node in nodes.nodes:
-            if hasattr(node, "process"):
-                node.stop()
+            node.close()

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bench.harness.client import Client
-from bench.harness.processes import Build, Process, Server, running
+from bench.harness.processes import Build, MeasuredProcess, Server, running
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 
@@ -16,7 +16,7 @@ KEYS = 1_000
 VALUE = b'{"value":"%b"}' % (b"x" * 64)
 
 
-class HttpProcess(Process):
+class HttpProcess(MeasuredProcess):
     """A `respkv http` process on a free port."""
 
     def __init__(self, directory: Path) -> None:
@@ -65,7 +65,7 @@ def serving_http(policy: str = "always") -> Iterator[tuple[Server, HttpProcess]]
                     client.call(b"SET", b"key:%d" % key, b"x" * 64)
             yield server, http
         finally:
-            http.stop()
+            http.close()
 
 
 def _listens(port: int) -> bool:

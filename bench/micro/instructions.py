@@ -51,7 +51,7 @@ def _instructions(server: Server) -> int:
 
 
 def _send(client: Client, unit: Unit) -> None:
-    client.send(b"".join(map(encode_command, unit)))
+    client.send_bytes(b"".join(map(encode_command, unit)))
 
 
 def _turns(server: Server, clients: list[Client], turns: list[list[Unit]]) -> None:

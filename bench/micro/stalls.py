@@ -1,6 +1,6 @@
 """The worst GET latency while another client of the same server sends one huge command.
 
-    python bench/micro/stalls.py [elements] [part of a command's name]
+    python -m bench.micro.stalls [elements] [part of a command's name]
 
 The GET client and the server each run in a separate process. The columns are the longest GET, the
 most CPU time that the server's event loop used during one GET (more reliable on a busy machine),
@@ -8,16 +8,17 @@ the number of GETs, and the duration of the huge command.
 """
 
 import multiprocessing
-import socket
-import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from multiprocessing.connection import Connection
 from multiprocessing.synchronize import Event
+from pathlib import Path
 
+from bench.harness.client import Client
 from respkv.wire.run import encode_command
+from tests.harness.process import ServerProcess
 
 Argv = list[bytes]
 FILLED_AT_ONCE = 1_000
@@ -114,40 +115,12 @@ def setup_commands(size: int, argv: Argv) -> Iterator[Argv]:
                 yield [b"XADD", b"stream", b"*", b"f", number]
 
 
-class Server:
-    """A server on a free port, and one connection to it."""
-
-    def __init__(self, directory: str) -> None:
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.port: int = probe.getsockname()[1]
-        command = [sys.executable, "-m", "respkv", "server", "--port", str(self.port)]
-        self.process = subprocess.Popen(
-            [*command, "--dir", directory, "--save", "", "--loglevel", "warning"]
-        )
-        while True:
-            try:
-                self.connection = socket.create_connection(("127.0.0.1", self.port))
-                self.connection.sendall(encode_command([b"PING"]))
-                if self.connection.recv(100) == b"+PONG\r\n":
-                    return
-            except ConnectionRefusedError:
-                if self.process.poll() is not None:
-                    raise SystemExit("the server exited; see its output above") from None
-                time.sleep(0.05)
-
-    def call(self, data: bytes) -> None:
-        """Send commands, followed by an ECHO, and read up to the reply to the ECHO."""
-        self.connection.sendall(data + encode_command([b"ECHO", b"the end of it all"]))
-        tail = b""
-        while not tail.endswith(b"the end of it all\r\n"):
-            tail = tail[-32:] + self.connection.recv(1 << 20)
-
-    def close(self) -> None:
-        """Stop the server."""
-        self.connection.close()
-        self.process.terminate()
-        self.process.wait()
+def call_unparsed(client: Client, data: bytes) -> None:
+    """Send commands and an ECHO, and skip to the ECHO's reply; parsing would add to the time."""
+    client.send_bytes(data + encode_command([b"ECHO", b"the end of it all"]))
+    tail = b""
+    while not tail.endswith(b"the end of it all\r\n"):
+        tail = tail[-32:] + client.socket.recv(1 << 20)
 
 
 def cpu_seconds(pid: int) -> float:
@@ -159,15 +132,14 @@ def cpu_seconds(pid: int) -> float:
 def probe_latency(port: int, pid: int, results: Connection, stop: Event) -> None:
     """GET a key in a loop; report the longest latency, its CPU equivalent, and the count."""
     request = encode_command([b"GET", b"none"])
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    with Client(port) as client:
         longest = longest_cpu = 0.0
         count = 0
         while not stop.is_set():
             cpu_before = cpu_seconds(pid)
             begun = time.perf_counter()
-            connection.sendall(request)
-            connection.recv(100)
+            client.send_bytes(request)
+            client.reply()
             longest = max(longest, time.perf_counter() - begun)
             longest_cpu = max(longest_cpu, cpu_seconds(pid) - cpu_before)
             count += 1
@@ -177,10 +149,10 @@ def probe_latency(port: int, pid: int, results: Connection, stop: Event) -> None
 def measure(size: int, label: bytes, argv: Argv) -> None:
     """Send one huge command to a fresh server and print the results."""
     with tempfile.TemporaryDirectory() as directory:
-        server = Server(directory)
-        try:
+        server = ServerProcess(Path(directory, "data"), "--save", "")
+        with server, Client(server.port) as client:
             for setup in setup_commands(size, argv):
-                server.call(encode_command(setup))
+                client.call(*setup)
             data = encode_command(argv)
             mine, theirs = multiprocessing.Pipe()
             stop = multiprocessing.Event()
@@ -190,14 +162,12 @@ def measure(size: int, label: bytes, argv: Argv) -> None:
             prober.start()
             time.sleep(QUIET_SECONDS)
             begun = time.perf_counter()
-            server.call(data)
+            call_unparsed(client, data)
             seconds = time.perf_counter() - begun
             time.sleep(QUIET_SECONDS)
             stop.set()
             longest, longest_cpu, count = mine.recv()
             prober.join()
-        finally:
-            server.close()
     print(
         f"{label.decode():36} {longest * 1e3:8.1f} ms {longest_cpu * 1e3:8.1f} ms CPU"
         f" {count:8} GETs {seconds * 1e3:8.0f} ms",

@@ -8,7 +8,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.driver import Run
 from bench.harness.loads import Load, compiled_load, drive_resp
-from bench.harness.processes import START_SECONDS, Build, Process
+from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import RespkvNodes, cluster_directory
 from bench.large import SCALE
 from bench.report import COMPILED, Figure, Goal, both_builds
@@ -82,7 +82,7 @@ def _followed_run(
 ) -> tuple[Run, float, float]:
     """Return a run beside follow, its longest lag in seconds, and RESPKV.BACKUP's share in %."""
     with cluster_directory(bench.scratch) as home, ThreadPoolExecutor(1) as pool:
-        follow, port = Process(home / "backup"), str(nodes.nodes[0].port)
+        follow, port = MeasuredProcess(home / "backup"), str(nodes.nodes[0].port)
         store = open_store(str(follow.directory))
         follow.launch([build.program, "backup", "follow", store.url, "--port", port])
         try:
@@ -98,7 +98,7 @@ def _followed_run(
                 time.sleep(SAMPLE_SECONDS)
             share = (_serving_seconds(nodes) - serving) / (nodes.cpu_seconds() - cpu)
         finally:
-            follow.stop()
+            follow.close()
     run_tool(build, "backup", "release", "--port", port)
     return running.result(), lag_ms / 1000, 100 * share
 

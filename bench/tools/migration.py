@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client
-from bench.harness.processes import START_SECONDS, Build, Process
+from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import cluster_directory
 from bench.large import SCALE
 from bench.report import COMPILED, Figure, Goal, both_builds
@@ -48,7 +48,7 @@ def large_migration(bench: Bench) -> list[Figure]:
 @contextmanager
 def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
     """Yield the port of a server with these keys."""
-    server, port = Process(home / "redis"), listening_port()
+    server, port = MeasuredProcess(home / "redis"), listening_port()
     options = "--dir", str(home), "--save", "", "--repl-diskless-sync-delay", "0"
     server.launch([peer_server("redis-8"), "--bind", "127.0.0.1", "--port", str(port), *options])
 
@@ -62,7 +62,7 @@ def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
         wait_until(is_filled, server.log_end)
         yield port
     finally:
-        server.stop()
+        server.close()
 
 
 def _file(bench: Bench, kind: str, size: str, keys: int) -> list[Figure]:
@@ -112,7 +112,7 @@ def _live(bench: Bench) -> list[Figure]:
 
 def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) -> list[float]:
     """Return the figures of `_live`. The lag is the age of the last write that a client sees."""
-    tool, stopped, lag = Process(home / "import"), threading.Event(), 0.0
+    tool, stopped, lag = MeasuredProcess(home / "import"), threading.Event(), 0.0
     tool.launch([build.program, "import", f"redis://127.0.0.1:{source}", "--port", str(target)])
     with ThreadPoolExecutor(1) as pool, Client(target) as reader, Client(source) as admin:
         try:
@@ -129,7 +129,7 @@ def _follow(bench: Bench, build: Build, home: Path, source: int, target: int) ->
         finally:
             stopped.set()
             admin.call(b"CLIENT", b"UNPAUSE")
-            tool.stop()
+            tool.close()
         writing.result()
     return [lag, result["drain_seconds"], result["compared_keys"] / result["compare_seconds"]]
 
@@ -143,6 +143,6 @@ def _write(port: int, began: float, stopped: threading.Event) -> None:
                 return
             numbers = range(first, first + BURST_WRITES)
             lines = [b"SET key:%012d %032d\r\n" % (1 + each % LIVE_KEYS, each) for each in numbers]
-            client.send(b"".join(lines) + b"SET written %f\r\n" % due)
+            client.send_bytes(b"".join(lines) + b"SET written %f\r\n" % due)
             for _ in range(BURST_WRITES + 1):
                 client.reply()

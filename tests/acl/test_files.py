@@ -8,11 +8,11 @@ import pytest
 
 from respkv.cli.server import server as run_server
 from tests.commands.reference import Reference
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient, call_with_retries
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
-from tests.harness.text_client import InlineClient, call_with_retries
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 
@@ -47,9 +47,13 @@ def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
         with InlineClient(server) as talk:
             for text in FILES:
                 file.write_text(text)
-                found += [text, *talk.all("ACL LOAD", "ACL LIST", "ACL SAVE"), file.read_text()]
+                found += [
+                    text,
+                    *talk.pipeline("ACL LOAD", "ACL LIST", "ACL SAVE"),
+                    file.read_text(),
+                ]
             file.unlink()
-            found += talk.all("ACL LOAD", "ACL SETUSER a on >pw +@all", "CONFIG SET aclfile x")
+            found += talk.pipeline("ACL LOAD", "ACL SETUSER a on >pw +@all", "CONFIG SET aclfile x")
             with InlineClient(server, "a pw") as one, InlineClient(server, "a pw") as other:
                 found += [one("ACL SETUSER a <pw"), one("ACL SAVE"), other("PING")]
                 return [*found, one("ACL LOAD"), one("PING"), other("PING"), talk("PING")]

@@ -11,10 +11,10 @@ import pytest
 import respkv.node.commands  # noqa: F401 - declares all commands
 from respkv.cli.probe import probe
 from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, TABLE
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient
 from tests.harness.local_cluster import replies_of
 from tests.harness.ports import listening_port
-from tests.harness.text_client import InlineClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -34,7 +34,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]
     )
     with ServerProcess(tmp_path_factory.mktemp("users") / "data", *options) as server:
         with InlineClient(server) as admin:
-            replies = admin.all(
+            replies = admin.pipeline(
                 *("MSET x hidden written hidden", "RPUSH list x", "GEOADD places 1 1 here"),
                 *("XADD xs 1 f hidden", "XGROUP CREATE xs g 0", "XGROUP CREATE a g 0 MKSTREAM"),
                 f'FUNCTION LOAD "{LIBRARY}"',
@@ -61,7 +61,7 @@ def test_indirect_access_is_refused_alone_and_in_a_transaction(
     guarded: ServerProcess, line: str
 ) -> None:
     with InlineClient(guarded, "bob pw") as bob:
-        for replies in (bob.all(line), bob.all("MULTI", line, "EXEC")):
+        for replies in (bob.pipeline(line), bob.pipeline("MULTI", line, "EXEC")):
             assert any(word in str(replies) for word in ("NOPERM", "ACL perm", "can't access"))
 
 
@@ -76,7 +76,10 @@ def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
         with InlineClient(guarded, login) as talk:
             for name, arity in internal.items():
                 line = name + " 0" * (arity - 1)
-                for reply in (*talk.all(line, line), talk.all("MULTI", line, "DISCARD")[1]):
+                for reply in (
+                    *talk.pipeline(line, line),
+                    talk.pipeline("MULTI", line, "DISCARD")[1],
+                ):
                     assert reply.startswith("ERR unknown command"), line
 
 
@@ -85,14 +88,14 @@ def test_commands_after_a_login_in_a_transaction_run_as_the_new_user(
     guarded: ServerProcess, login: str
 ) -> None:
     with InlineClient(guarded) as talk:
-        replies = talk.all("MULTI", "SET b 1", login, "EXEC", "GET x", "SET x taken")
+        replies = talk.pipeline("MULTI", "SET b 1", login, "EXEC", "GET x", "SET x taken")
         assert [str(reply)[:6] for reply in replies[-2:]] == ["NOPERM"] * 2
 
 
 def test_scripts_of_a_tracking_client_run_as_its_current_user(guarded: ServerProcess) -> None:
     script = "EVAL \"return redis.call('GET', 'x')\" 0"
     with InlineClient(guarded) as talk:
-        assert talk.all("CLIENT TRACKING ON", script) == [b"OK", b"hidden"]
+        assert talk.pipeline("CLIENT TRACKING ON", script) == [b"OK", b"hidden"]
         assert talk("AUTH bob pw") == b"OK"
         assert "can't access" in talk(script)
 
@@ -100,7 +103,7 @@ def test_scripts_of_a_tracking_client_run_as_its_current_user(guarded: ServerPro
 def test_each_command_of_a_run_is_checked(guarded: ServerProcess) -> None:
     with InlineClient(guarded, "bob pw") as bob:
         assert bob("GET missing") is None
-        first, second = bob.all("GET missing", "GET x")
+        first, second = bob.pipeline("GET missing", "GET x")
         assert (first, second[:6]) == (None, "NOPERM")
 
 
@@ -113,7 +116,7 @@ def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
         InlineClient(guarded, "bob pw") as bob,
     ):
         assert monitor("MONITOR") == b"OK"
-        admin.all(
+        admin.pipeline(
             *("SET x hidden", "MSET b 1 written hidden", "PUBLISH other hidden"),
             "EVAL \"redis.call('SET', 'x', ARGV[1])\" 0 hidden",
         )
@@ -130,7 +133,7 @@ def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
 
 def test_the_arguments_of_a_running_function_are_not_shown(guarded: ServerProcess) -> None:
     with InlineClient(guarded) as admin, InlineClient(guarded, "bob pw") as bob:
-        admin.send("FCALL spin 1 x hidden")
+        admin.send_all("FCALL spin 1 x hidden")
         wait_until(lambda: bob("FUNCTION STATS")[1] is not None)
         shown = bob("FUNCTION STATS")
         assert bob("FUNCTION KILL") == b"OK"

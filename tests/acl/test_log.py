@@ -9,9 +9,9 @@ import pytest
 
 from tests.acl.test_rules import rule, shared_commands
 from tests.commands.reference import Reference
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient
 from tests.harness.ports import listening_port
-from tests.harness.text_client import InlineClient
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 
@@ -24,7 +24,7 @@ CALLS = (
 
 def transcript(server: ServerProcess | Reference, rules: str) -> list[Any]:
     with InlineClient(server) as admin:
-        admin.all(
+        admin.pipeline(
             "ACL DELUSER t", f"ACL SETUSER t {rules}", "ACL SETUSER t on >pw", "ACL LOG RESET"
         )
         with InlineClient(server, "t pw") as user:

@@ -15,10 +15,10 @@ from redis.retry import Retry
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import address
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
+from tests.harness.client import InlineClient
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
-from tests.harness.text_client import InlineClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.node.host.test_loading import connect, fill
 from tests.node.tls import AT_ONCE, TlsServer

@@ -11,7 +11,8 @@ from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.selector import BadRule, all_names, categories
 from respkv.acl.user import Unmatched, User, joined_selectors, user_of
 from respkv.commands.table import resolve
-from tests.commands.reference import RawConnection, Reference, split
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
 
 pytestmark = pytest.mark.system
 
@@ -96,7 +97,7 @@ def dry_run(user: User, argv: list[bytes]) -> bytes:
 @pytest.mark.reference
 def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -> None:
     reference = Reference(tmp_path)
-    redis = RawConnection(tmp_path / "redis.sock")
+    redis = BytesClient(tmp_path / "redis.sock")
     calls = [split(call) for line in CALLS.strip().splitlines() for call in line.split(";")]
     commands = shared_commands(reference)
     rng = random.Random(1)
@@ -110,7 +111,7 @@ def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -
             continue
         again = User(user.describe())
         assert again.describe() == user.describe()
-        replies = redis.call_all([[b"ACL", b"DRYRUN", b"t", *call] for call in calls])
+        replies = redis.pipeline(*[[b"ACL", b"DRYRUN", b"t", *call] for call in calls])
         for call, reply in zip(calls, replies, strict=True):
             reader = hiredis.Reader()
             reader.feed(reply)

@@ -9,8 +9,8 @@ import redis.asyncio
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
 from tests.cluster.conftest import local_cluster, shared_local_cluster
-from tests.conftest import ServerProcess
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 
 __all__ = ["local_cluster", "shared_local_cluster"]
 

@@ -1,12 +1,8 @@
 """Unmodified Celery with its Redis transport and result backend, and kombu's queues directly."""
 
-import contextlib
 import importlib
 import os
-import signal
-import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -19,44 +15,32 @@ from celery import Celery, chain, chord, group
 
 from tests.applications.programs import celery_jobs as jobs
 from tests.applications.programs import celery_tasks as tasks
-from tests.conftest import ServerProcess
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
 
-class Worker:
+class Worker(Process):
     """A Celery worker of one process and its pool; use it as a context manager."""
 
     def __init__(self, url: str, log: Path, app: str = "celery_tasks", **environment: str) -> None:
-        self.url, self.log, self.app = url, log, app
+        super().__init__(log)
+        self.url, self.app = url, app
         self.environment = {**os.environ, "RESPKV_TEST_URL": url, **environment}
-        self.process: subprocess.Popen[bytes]
 
-    def __enter__(self) -> "Worker":
-        deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [
-                    sys.executable, "-m", "celery", "-A", f"tests.applications.programs.{self.app}",
-                    "worker", "--concurrency", "1", "--loglevel", "INFO",
-                ],
-                stdout=log, stderr=log, env=self.environment, start_new_session=True,
-            )  # fmt: skip
+    def start(self) -> None:
+        command = [sys.executable, "-m", "celery", "-A", f"tests.applications.programs.{self.app}"]
+        command += ["worker", "--concurrency", "1", "--loglevel", "INFO"]
+        self.spawn(command, env=self.environment, start_new_session=True)
         with redis.Redis.from_url(self.url, socket_timeout=None) as client:
-            while client.blpop(["ready"], 0.1) is None:
-                if self.process.poll() is not None or time.monotonic() > deadline:
-                    self.kill()
-                    raise RuntimeError(f"the worker did not start:\n{self.log.read_text()}")
-        return self
+            self.wait(lambda: client.blpop(["ready"], 0.1))
 
     def kill(self) -> None:
-        """Kill the worker and its pool with SIGKILL."""
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait()
+        """Kill the worker and its pool."""
+        self.kill_group()
 
-    def __exit__(self, *_: object) -> None:
+    def close(self):
         self.kill()
 
 

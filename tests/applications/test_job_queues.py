@@ -7,7 +7,7 @@ import pytest
 
 from tests.applications import dramatiq_suite
 from tests.applications.job_queues import LOAD
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.node_client.test_node_client import run_script
 
 pytestmark = [

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
@@ -18,6 +17,7 @@ from tests.applications.programs import celery_jobs, dramatiq_jobs, huey_jobs, k
 from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
+from tests.harness.process import Process
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node_client.test_node_client import run_script
 
@@ -51,17 +51,11 @@ def server(shared: LocalReplicated) -> LocalReplicated:
 @contextlib.contextmanager
 def running(command: Iterable[str], log: Path, **environment: str) -> Iterator[subprocess.Popen]:
     """Run a program, and kill its process group at the end of the block."""
-    with log.open("wb") as output:
-        process = subprocess.Popen(
-            command, stdout=output, stderr=output,
-            env={**os.environ, **environment}, start_new_session=True,
-        )  # fmt: skip
+    child = Process(log).spawn([*command], env=os.environ | environment, start_new_session=True)
     try:
-        yield process
+        yield child.process
     finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
+        child.kill_group()
 
 
 # --- queues --------------------------------------------------------------------------------------

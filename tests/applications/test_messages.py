@@ -12,8 +12,8 @@ import redis
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.ecosystem
 

@@ -2,8 +2,6 @@
 
 import asyncio
 import os
-import signal
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,8 +11,8 @@ import pytest
 from taskiq import AsyncBroker, TaskiqError
 
 from tests.applications.programs.taskiq_tasks import broker_of
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.ecosystem
@@ -23,21 +21,14 @@ pytestmark = pytest.mark.ecosystem
 @contextmanager
 def worker(kind: str, url: str, tmp_path: Path) -> Iterator[None]:
     """Run a worker process; tasks stay queued until it has started."""
-    with (tmp_path / f"{kind}.log").open("wb") as log:
-        process = subprocess.Popen(
-            [
-                sys.executable, "-m", "taskiq", "worker", "--workers", "1",
-                "--shutdown-timeout", "1", "tests.applications.programs.taskiq_tasks:broker",
-            ],
-            stdout=log, stderr=log,
-            env={**os.environ, "RESPKV_TEST_BROKER": kind, "RESPKV_TEST_URL": url},
-            start_new_session=True,
-        )  # fmt: skip
-        try:
-            yield
-        finally:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
+    command = [sys.executable, "-m", "taskiq", "worker", "--workers", "1"]
+    command += ["--shutdown-timeout", "1", "tests.applications.programs.taskiq_tasks:broker"]
+    variables = {**os.environ, "RESPKV_TEST_BROKER": kind, "RESPKV_TEST_URL": url}
+    child = Process(tmp_path / f"{kind}.log").spawn(command, env=variables, start_new_session=True)
+    try:
+        yield
+    finally:
+        child.kill_group()
 
 
 async def exercise(broker: AsyncBroker) -> None:

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.backup.deployment import Deployment
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 
 
 def _emptied(*servers):

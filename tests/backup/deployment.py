@@ -1,6 +1,5 @@
 """A client of a deployment in any mode, which reads everything that a restore must bring back."""
 
-import socket
 from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass
@@ -8,8 +7,8 @@ from dataclasses import dataclass
 from hiredis import ReplyError
 
 from respkv.keyspace.slots import slot_of
-from tests.harness.client import RawClient
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.harness.client import Client
+from tests.harness.wait import wait_until
 
 _READS = {
     b"string": ("GET",),
@@ -48,8 +47,7 @@ class Deployment:
 
     def connect(self, port=None, db=0):
         """Return a connection to a node."""
-        address = "127.0.0.1", port or self.port
-        client = RawClient(socket.create_connection(address, WAIT_TIMEOUT_SECONDS))
+        client = Client(port or self.port)
         if self.login:
             assert client.call("AUTH", *self.login) == b"OK"
         if db:

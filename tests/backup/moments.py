@@ -22,9 +22,9 @@ from respkv.cluster.info_parser import parse_partitions
 from tests.backup.deployment import Deployment, State
 from tests.backup.tools import MARGIN_MS, Follow, run, succeed, wait_past
 from tests.backup.workload import Workload
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.reports import write_report
 
 MODES = ("cluster", "replicated")

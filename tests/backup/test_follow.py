@@ -18,7 +18,7 @@ from tests.backup.tools import (
     run,
     succeed,
 )
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.processes.injection.wrong_clock import set_clock
 
@@ -119,7 +119,7 @@ def test_a_store_that_fails_loses_no_write(source, target, url):
         follow.launch()
         wait_until(lambda: follow.process.poll() is not None)
         assert follow.process.returncode == 1
-        assert "the disk is full" in follow.output()
+        assert "the disk is full" in follow.log_text()
         source.run("SET key late")
         source.call("SAVE")
         follow.start()
@@ -145,7 +145,7 @@ def test_another_deployment_is_refused(source, target, url):
     finally:
         follow.kill()
     assert follow.process.returncode == 1
-    assert message in follow.output()
+    assert message in follow.log_text()
     assert len(succeed("backup", "list", url)["generations"]) == 1
 
 

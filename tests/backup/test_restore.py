@@ -20,7 +20,7 @@ from tests.backup.tools import (
     wait_past,
 )
 from tests.backup.workload import FAR_DEADLINE_MS, write_sample
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

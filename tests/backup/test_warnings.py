@@ -4,7 +4,7 @@ import pytest
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import create, fail, refused_restore, restore_into, run, succeed
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -4,8 +4,6 @@ import gc
 import hashlib
 import io
 import json
-import signal
-import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
@@ -21,7 +19,8 @@ from respkv.cli.feed import feed
 from respkv.cli.migration.compare import compare
 from respkv.cli.migration.export import export
 from respkv.cli.migration.import_ import import_
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.harness.process import Process
+from tests.harness.wait import wait_until
 
 MARGIN_MS = 15  # between a moment and the writes around it; log time may be a little off
 _PROGRAMS = {"backup": backup, "restore": restore, "cluster": cluster}
@@ -102,34 +101,22 @@ def checksums(directory):
     return {path: hashlib.sha256(path.read_bytes()).digest() for path in files}
 
 
-class Follow:
+class Follow(Process):
     """A `respkv backup follow` process; a context manager that begins with a current backup."""
 
     def __init__(self, url: Path, port: int, *options: str) -> None:
         self.url = url
         self.port = port
         self._options = options
-        self._log = url.with_name(f"{url.name}.log")
-        self.process = None
+        super().__init__(url.with_name(f"{url.name}.log"))
 
-    def __enter__(self):
-        try:
-            self.start()
-        except BaseException:
-            self.kill()
-            raise
-        return self
-
-    def __exit__(self, *_):
+    def close(self):
         self.kill()
 
     def launch(self):
         """Start the process without waiting."""
         words = ["backup", "follow", str(self.url), "--port", str(self.port), "--json"]
-        with self._log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", "respkv", *words, *self._options], stdout=log, stderr=log
-            )
+        self.spawn([sys.executable, "-m", "respkv", *words, *self._options])
 
     def start(self):
         """Start the process, and wait until it has stored a round of its own."""
@@ -138,24 +125,13 @@ class Follow:
         self.wait(lambda: len(self.events("base", "resumed")) > before)
         self._wait_stored(launched_ms)
 
-    def kill(self):
-        """Send SIGKILL."""
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-
     def stop(self):
         """Send SIGTERM, which stores the last writes."""
-        self.process.send_signal(signal.SIGTERM)
-        assert self.process.wait(WAIT_TIMEOUT_SECONDS) == 0, self.output()
-
-    def output(self):
-        """Return what all runs have printed."""
-        return self._log.read_text() if self._log.exists() else ""
+        assert super().stop() == 0, self.log_text()
 
     def events(self, *kinds):
         """Return the messages of these kinds of event."""
-        lines = self.output().splitlines(keepends=True)
+        lines = self.log_text().splitlines(keepends=True)
         events = [json.loads(line) for line in lines if line[0] == "{" and line[-1] == "\n"]
         return [each["message"] for each in events if each.get("event") in kinds]
 
@@ -163,11 +139,6 @@ class Follow:
         """Return the time up to which the newest generation is complete."""
         store = open_store(str(self.url))
         return read_head(store, require_generations(store)[-1]).end_ms
-
-    def wait(self, condition):
-        """Wait for a condition; the process must keep running."""
-        wait_until(lambda: self.process.poll() is not None or condition(), self.output)
-        assert self.process.poll() is None, self.output()
 
     def wait_current(self):
         """Wait until all writes so far are stored."""

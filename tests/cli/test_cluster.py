@@ -11,8 +11,8 @@ from redis.cluster import RedisCluster
 from respkv.admin.owner import fetch_owner
 from respkv.cli.cluster import _format_semantics, fetch_semantics
 from respkv.remote.client import RespClient
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import DevCluster, respkv
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -8,8 +8,8 @@ import pytest
 
 from respkv.cli.server import parse_arguments
 from respkv.config import ConfigError
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

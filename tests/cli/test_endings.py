@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import respkv
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

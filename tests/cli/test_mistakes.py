@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from respkv.cli import COMMANDS
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -9,8 +9,8 @@ import pytest
 import redis
 
 from tests.commands.reference import Reference
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system

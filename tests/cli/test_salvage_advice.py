@@ -11,8 +11,8 @@ import pytest
 import redis
 
 from respkv.cli.wal import wal
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import respkv
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

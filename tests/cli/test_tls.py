@@ -10,9 +10,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import DevCluster, free_ports
+from tests.harness.process import ServerProcess
 from tests.node.tls import TlsServer
 
 pytestmark = pytest.mark.system

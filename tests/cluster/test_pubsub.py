@@ -12,7 +12,7 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.cluster import Node
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.simulated import SimulatedCluster
@@ -20,7 +20,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 @contextlib.contextmanager
-def listening(node: Node, *words: bytes | str, resp: int = 2) -> Iterator[RawClient]:
+def listening(node: Node, *words: bytes | str, resp: int = 2) -> Iterator[Client]:
     """Yield a connection that has run `words`, if any, and read the reply."""
     with node.raw_client(resp) as listener:
         if words:
@@ -281,7 +281,7 @@ def queued_bytes(sender: LocalNode, receiver: LocalNode) -> int:
     return sum(int(link[b"send-buffer-used"]) for link in links if link[b"node"] == node_id)
 
 
-def is_readable(client: RawClient) -> bool:
+def is_readable(client: Client) -> bool:
     return bool(select.select([client.socket], [], [], 0)[0])
 
 
@@ -355,7 +355,7 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
             assert listener.reply() == [b"message", b"news", b"while it is gone"]
             leader = killed
             with contextlib.ExitStack() as stack:
-                moved: list[RawClient] = []
+                moved: list[Client] = []
 
                 def resubscribed() -> bool:
                     nonlocal leader

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from redis.sentinel import Sentinel
 
-from tests.conftest import ServerProcess
 from tests.harness.errors import error_of
 from tests.harness.http_server import HttpServer
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 
@@ -19,7 +19,7 @@ def cluster() -> Iterator[SimulatedCluster]:
         yield three
 
 
-def begin(node: SimulatedNode, *argv: bytes | str) -> RawClient:
+def begin(node: SimulatedNode, *argv: bytes | str) -> Client:
     """Send a command without waiting for the reply."""
     client = node.raw_client()
     client.send(*argv)

@@ -2,19 +2,19 @@
 
 import pytest
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster
 
 
 @pytest.fixture
-def pair(cluster: SimulatedCluster) -> tuple[RawClient, RawClient, bytes]:
+def pair(cluster: SimulatedCluster) -> tuple[Client, Client, bytes]:
     """Two RESP3 connections to a node, and a key that it leads."""
     node = cluster.nodes[0]
     return node.raw_client(resp=3), node.raw_client(resp=3), cluster.key_led_by(node)
 
 
 def test_scripts_are_tracked_and_pushes_follow_replies(
-    pair: tuple[RawClient, RawClient, bytes],
+    pair: tuple[Client, Client, bytes],
 ) -> None:
     reader, other, key = pair
     push = [b"invalidate", [key]]
@@ -29,7 +29,7 @@ def test_scripts_are_tracked_and_pushes_follow_replies(
 
 
 def test_client_unblock_works_on_a_call_that_has_just_blocked(
-    pair: tuple[RawClient, RawClient, bytes],
+    pair: tuple[Client, Client, bytes],
 ) -> None:
     waiting, other, key = pair
     number = b"%d" % waiting.call(b"CLIENT", b"ID")

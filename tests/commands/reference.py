@@ -2,9 +2,7 @@
 
 import contextlib
 import re
-import select
 import shlex
-import socket
 import subprocess
 import time
 from collections.abc import Callable
@@ -22,67 +20,15 @@ from respkv.scripts.preemption import Run
 from respkv.semantics import SEMANTICS
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
-from tests.conftest import ServerProcess
+from tests.harness.client import BytesClient
 from tests.harness.ports import listening_port
+from tests.harness.process import Process, ServerProcess
 from tests.harness.reference_programs import peer_server, reference_server
 
 Argv = list[bytes]
 
 # The reference servers, by the names of their fixtures.
 REDIS_7, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
-
-
-class RawConnection:
-    """A connection that returns each reply as raw bytes; empty once the server has closed it."""
-
-    def __init__(self, path: Path) -> None:
-        self._socket = socket.socket(socket.AF_UNIX)
-        self._socket.connect(str(path))
-        self._socket.settimeout(30)
-        self._file = self._socket.makefile("rb")
-
-    def call(self, argv: Argv) -> bytes:
-        """Send one command and return its reply."""
-        self.send(argv)
-        return self.reply()
-
-    def call_all(self, argvs: list[Argv]) -> list[bytes]:
-        """Send the commands as one pipeline and return their replies."""
-        self.send_bytes(b"".join(map(encode_command, argvs)))
-        return [self.reply() for _ in argvs]
-
-    def send(self, argv: Argv) -> None:
-        """Send a command without reading its reply."""
-        self.send_bytes(encode_command(argv))
-
-    def send_bytes(self, data: bytes) -> None:
-        """Send raw bytes."""
-        with contextlib.suppress(BrokenPipeError):
-            self._socket.sendall(data)
-
-    def reply(self) -> bytes:
-        """Return the bytes of the next reply."""
-        try:
-            line = self._file.readline()
-        except ConnectionResetError:
-            return b""
-        kind, count = line[:1], line[1:-2]
-        if kind in b"$=" and count and count != b"-1":
-            return line + self._file.read(int(count) + 2)
-        if kind in b"*~>" and count and count != b"-1":
-            return line + b"".join([self.reply() for _ in range(int(count))])
-        if kind == b"%":
-            return line + b"".join([self.reply() for _ in range(2 * int(count))])
-        return line
-
-    def has_reply(self) -> bool:
-        """Return whether a reply has arrived; call this only after reading all earlier replies."""
-        return bool(select.select([self._socket], [], [], 0)[0])
-
-    def close(self) -> None:
-        """Close the connection."""
-        self._file.close()
-        self._socket.close()
 
 
 class Server:
@@ -92,9 +38,9 @@ class Server:
         self._path = path
         self._connections = {2: self.connect(), 3: self.connect(resp=3)}
 
-    def connect(self, resp: int = 2) -> RawConnection:
+    def connect(self, resp: int = 2) -> BytesClient:
         """Return a new connection, which the caller must close."""
-        connection = RawConnection(self._path)
+        connection = BytesClient(self._path)
         if resp == 3:
             connection.call([b"HELLO", b"3"])
         return connection
@@ -105,7 +51,7 @@ class Server:
 
     def call_all(self, argvs: list[Argv]) -> list[bytes]:
         """Send the commands as one pipeline and return their replies."""
-        return self._connections[2].call_all(argvs)
+        return self._connections[2].pipeline(*argvs)
 
     def clear(self) -> None:
         """Flush all databases and select database 0."""
@@ -126,14 +72,13 @@ class Reference(Server):
         program = reference_server() if kind == REDIS_7 else peer_server(kind.replace("_", "-"))
         path = directory / "redis.sock"
         self.port = port
-        self._process = subprocess.Popen(
+        self._process = Process().spawn(
             [program, "--port", str(port), "--unixsocket", str(path)]
             + ["--dir", str(directory), "--save", "", "--appendonly", "no"]
             + ["--enable-debug-command", "local", *options],
             stdout=subprocess.PIPE,
         )
-        assert self._process.stdout is not None
-        for line in self._process.stdout:
+        for line in self._process.process.stdout:
             if re.search(rb"ready to accept connections at|Ready to accept connections unix", line):
                 break
         else:
@@ -147,10 +92,7 @@ class Reference(Server):
     def close(self) -> None:
         """Stop the process."""
         super().close()
-        self._process.terminate()
-        self._process.wait()
-        if self._process.stdout is not None:
-            self._process.stdout.close()
+        self._process.close()
 
 
 class ClusterReference(Reference):
@@ -178,7 +120,7 @@ class Served(Server):
     def close(self) -> None:
         """Stop the process."""
         super().close()
-        self._process.__exit__()
+        self._process.close()
 
 
 class EffectRecorder:

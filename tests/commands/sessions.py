@@ -9,7 +9,8 @@ import re
 from collections.abc import Iterator
 
 from tests.commands.prose import without_prose
-from tests.commands.reference import RawConnection, Server, split
+from tests.commands.reference import Server, split
+from tests.harness.client import BytesClient
 
 _LINE = re.compile(r"\s*([abc])(:|>>|>|<)\s?(.*)")
 
@@ -41,7 +42,7 @@ class Session:
     def __init__(self, server: Server, resp: int) -> None:
         self._server = server
         self._resp = resp
-        self._connections: dict[str, RawConnection] = {}
+        self._connections: dict[str, BytesClient] = {}
 
     def play(self, line: str) -> bytes:
         """Run one line and return its reply, or empty bytes if the line awaits none."""
@@ -55,7 +56,7 @@ class Session:
             connection.send_bytes(text.encode("latin-1").decode("unicode_escape").encode("latin-1"))
         return b"" if how == ">>" else connection.reply()
 
-    def connection(self, name: str) -> RawConnection:
+    def connection(self, name: str) -> BytesClient:
         """Return a connection by its name, opened when it is first used."""
         if name not in self._connections:
             self._connections[name] = self._server.connect(self._resp)

@@ -10,8 +10,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
 
 from tests.commands.comparison import EXAMPLES
-from tests.commands.reference import Argv, RawConnection, Reference, Served
+from tests.commands.reference import Argv, Reference, Served
 from tests.commands.test_random_commands import commands, keys
+from tests.harness.client import BytesClient
 
 # These replies depend on timing; PEXPIRETIME covers the same state.
 TIMED = (b"TTL", b"PTTL")
@@ -33,7 +34,7 @@ class TwoConnections(RuleBasedStateMachine):
         reference.clear()
         served.clear()
         self._open = contextlib.ExitStack()
-        self._pairs: dict[str, list[RawConnection]] = {}
+        self._pairs: dict[str, list[BytesClient]] = {}
         for name, resp in (("a", 2), ("b", 3)):
             self._pairs[name] = [server.connect(resp) for server in (reference, served)]
             for connection in self._pairs[name]:

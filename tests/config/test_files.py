@@ -8,8 +8,8 @@ import redis
 
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.tokenizer import to_bytes
-from tests.conftest import ServerProcess
 from tests.fuzz.config_search import search
+from tests.harness.process import ServerProcess
 
 
 def read(tmp_path: Path, content: bytes) -> Config:

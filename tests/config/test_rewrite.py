@@ -7,7 +7,7 @@ import redis
 
 from respkv.config import Config, read_config
 from respkv.node.host.config_file import rewrite_config
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 
 def rewrite(file: Path, *changes: tuple[str, str]) -> Config:

@@ -7,7 +7,7 @@ import redis
 
 from respkv.cli.probe import probe
 from respkv.config import ConfigError, read_config
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.node.tls import AT_ONCE
 
 

@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from respkv.config import read_config
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 SINCE_2_8 = """
 daemonize no

@@ -11,12 +11,12 @@ import redis
 
 from respkv.cli.probe import probe
 from respkv.node.host.container_address import recorded_options
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import environment
 from tests.harness.http_server import HttpServer
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.image import Image
 

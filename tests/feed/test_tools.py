@@ -10,10 +10,10 @@ import pytest
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import run, succeed
-from tests.conftest import ServerProcess
 from tests.feed.test_stream import check_permissions
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.pages import examples
 from tests.migration.sources import REDIS_7, REDIS_8, VALKEY, Source

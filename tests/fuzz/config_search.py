@@ -20,7 +20,7 @@ from respkv.config.file import line_words
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.tokenizer import to_bytes
 from respkv.node.host.config_file import rewrite_config
-from tests.commands.reference import RawConnection
+from tests.harness.client import BytesClient
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
 LINES_PER_FILE: Final = 400
@@ -229,7 +229,7 @@ class Search:
             password = to_bytes(read_config(str(self._file), [])["requirepass"])
         except ConfigError:
             return {}  # only redis-server accepted the file
-        connection = RawConnection(self._socket)
+        connection = BytesClient(self._socket)
         if password:
             connection.call([b"AUTH", password])
         reply = connection.call([b"CONFIG", b"GET", b"*"])

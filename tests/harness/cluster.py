@@ -15,10 +15,8 @@ from respkv.cluster.topology import Topology
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
 from respkv.semantics import METADATA_SEMANTICS
-from tests.harness.client import RawClient, Word
+from tests.harness.client import NOT_RUN, Client, Word
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-
-NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 
 
 class Node(ABC):
@@ -55,16 +53,16 @@ class Node(ABC):
     def log_text(self) -> str:
         """Return the node's log so far."""
 
-    def raw_client(self, resp: int = 2) -> RawClient:
+    def raw_client(self, resp: int = 2) -> Client:
         """Return a new connection that speaks this version of the protocol."""
-        client = RawClient(self.connect())
+        client = Client(self.connect())
         if resp == 3:
             client.call("HELLO", "3")
         return client
 
     def call(self, *argv: Word, seconds: float = WAIT_TIMEOUT_SECONDS) -> Any:
         """Send one command on a new connection; an error is returned as a `hiredis.ReplyError`."""
-        with RawClient(self.connect(seconds)) as client:
+        with Client(self.connect(seconds)) as client:
             return client.call(*argv)
 
     def pipeline(self, *commands: Sequence[Word] | str) -> list[Any]:

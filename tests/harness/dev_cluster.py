@@ -13,7 +13,8 @@ from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from respkv.remote.client import Refused, Unreachable
 from tests.harness.cluster import preferred_leaders
 from tests.harness.ports import listening_port
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.harness.process import Process
+from tests.harness.wait import wait_until
 
 BUS_PORT_OFFSET = 10_000
 
@@ -48,19 +49,19 @@ def _restore_sighup() -> None:
     signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 
-class DevCluster:
+class DevCluster(Process):
     """A running dev-cluster, as a context manager that always stops it."""
 
     def __init__(self, *options: str, port: int = 0, with_http: bool = False) -> None:
+        super().__init__()
         self._http = () if with_http else ("--http-port", "0")
         self.port = port or free_ports(3)
         self.ports = [self.port, self.port + 1, self.port + 2]
         self.lines: list[str] = []
         self._options = options
-        self.process: subprocess.Popen[str]
 
-    def __enter__(self) -> "DevCluster":
-        self.process = subprocess.Popen(
+    def start(self) -> None:
+        self.spawn(
             [
                 sys.executable, "-m", "respkv", "dev-cluster", "--port", str(self.port),
                 *self._http, *self._options,
@@ -71,12 +72,8 @@ class DevCluster:
         for line in self.process.stdout:
             self.lines.append(line.rstrip())
             if line.startswith("ready"):
-                try:
-                    self.wait_settled()
-                except BaseException:
-                    self.__exit__()
-                    raise
-                return self
+                self.wait_settled()
+                return
         self.process.wait()
         raise RuntimeError(f"the dev-cluster exited before it was ready: {self.lines}")
 
@@ -113,14 +110,3 @@ class DevCluster:
     def pids(self) -> list[int]:
         """Return the nodes' process ids, as printed at startup."""
         return [int(line.split()[-1]) for line in self.lines if line.startswith("node ")]
-
-    def __exit__(self, *_: object) -> None:
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGTERM)
-            try:
-                self.process.wait(WAIT_TIMEOUT_SECONDS)
-            except subprocess.TimeoutExpired:
-                self.process.kill()  # and the kernel kills the nodes
-                self.process.wait()
-        if self.process.stdout is not None:
-            self.process.stdout.close()

@@ -1,7 +1,6 @@
 """A `respkv http` process for tests, with helpers to send it requests."""
 
 import json
-import subprocess
 import sys
 import urllib.error
 import urllib.request
@@ -11,30 +10,29 @@ import httpx
 
 from tests.harness.dev_cluster import environment
 from tests.harness.ports import listening_port
+from tests.harness.process import Process
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
-class HttpServer:
+class HttpServer(Process):
     """A `respkv http` process; a context manager that always stops it."""
 
     def __init__(self, node_port: int, *options: str) -> None:
+        super().__init__()
         self.port = listening_port()
         self.address = f"http://127.0.0.1:{self.port}"
         self._node_port = node_port
         self._options = options
-        self.process: subprocess.Popen[bytes]
 
-    def __enter__(self) -> "HttpServer":
-        self.process = subprocess.Popen(
+    def start(self) -> None:
+        self.spawn(
             [
                 sys.executable, "-m", "respkv", "http", "--port", str(self.port),
                 "--node", f"127.0.0.1:{self._node_port}", *self._options,
             ],
             env=environment(),
         )  # fmt: skip
-        wait_until(lambda: self.process.poll() is not None or self._is_live())
-        assert self.process.poll() is None
-        return self
+        self.wait(self._is_live)
 
     def _is_live(self) -> bool:
         try:
@@ -74,14 +72,6 @@ class HttpServer:
     def client(self) -> httpx.Client:
         """Return an httpx client with this server as its base URL."""
         return httpx.Client(base_url=self.address, timeout=WAIT_TIMEOUT_SECONDS)
-
-    def __exit__(self, *_: object) -> None:
-        self.process.terminate()
-        try:
-            self.process.wait(WAIT_TIMEOUT_SECONDS)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
 
 
 def value_of(response: httpx.Response) -> Any:

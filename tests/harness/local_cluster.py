@@ -9,11 +9,11 @@ import subprocess
 from pathlib import Path
 from typing import Any, Self
 
-from tests.conftest import ServerProcess
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.cluster import Cluster, Node
 from tests.harness.fault_proxy import FaultProxy
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 # Longer than the stalls of a busy machine, so leaders stay where they are. A killed leader is still
@@ -53,11 +53,6 @@ class LocalNode(ServerProcess, Node):
         finally:
             self.options = own_options
 
-    @property
-    def is_running(self) -> bool:
-        """Whether the process exists."""
-        return self.process.poll() is None
-
     def kill_nowait(self) -> None:
         """Send SIGKILL without waiting; with a lossy disk, simulate a power loss."""
         if "--lossy" in self.program:
@@ -85,14 +80,10 @@ class LocalNode(ServerProcess, Node):
         """Return the content of the file `cluster` in the node's data directory."""
         return (self.directory / "cluster").read_bytes()
 
-    def log_text(self) -> str:
-        """Return the node's log so far."""
-        return self.log.read_text(errors="replace")
-
 
 def replies_of(connection: socket.socket, count: int) -> list[Any]:
     """Read `count` replies; the last one is "closed" if the server closed the connection."""
-    return RawClient(connection).replies(count)
+    return Client(connection).replies(count)
 
 
 def reset(connection: socket.socket) -> None:

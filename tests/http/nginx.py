@@ -2,18 +2,17 @@
 
 import os
 import shutil
-import subprocess
 from pathlib import Path
 
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
-from tests.harness.wait import wait_until
+from tests.harness.process import Process
 
 EXAMPLE = Path(__file__).parents[2] / "docs" / "deploy" / "hosts" / "nginx.conf"
 TEMPORARY = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
-class Nginx:
+class Nginx(Process):
     """A context manager that runs nginx with two servers, both under a path prefix.
 
     `address` has the manual's configuration, with a certificate from `authority`. `bare_address`
@@ -21,6 +20,7 @@ class Nginx:
     """
 
     def __init__(self, directory: Path, http_port: int) -> None:
+        super().__init__()
         self._directory = directory / "nginx"
         self._directory.mkdir()
         self.authority = Authority(self._directory)
@@ -51,16 +51,11 @@ class Nginx:
             }}
         """)
 
-    def __enter__(self) -> "Nginx":
+    def start(self) -> None:
         program = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin") or "nginx"
-        self._process = subprocess.Popen(
-            [program, "-p", self._directory, "-c", "nginx.conf", "-e", "stderr"]
-        )
+        self.spawn([program, "-p", self._directory, "-c", "nginx.conf", "-e", "stderr"])
         pid_file = self._directory / "nginx.pid"  # written once the ports are open
-        wait_until(lambda: pid_file.exists() or self._process.poll() is not None)
-        assert self._process.poll() is None
-        return self
+        self.wait(pid_file.exists)
 
-    def __exit__(self, *_: object) -> None:
-        self._process.kill()
-        self._process.wait()
+    def close(self):
+        self.kill()

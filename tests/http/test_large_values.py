@@ -9,8 +9,8 @@ import httpx
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer, value_of
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

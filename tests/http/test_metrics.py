@@ -13,10 +13,10 @@ from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
 from tests.cluster.tls import TlsCluster
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import respkv
 from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

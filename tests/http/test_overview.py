@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from respkv.keyspace.slots import slot_of
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system

@@ -11,9 +11,9 @@ import urllib.request
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

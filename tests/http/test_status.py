@@ -7,9 +7,9 @@ import pytest
 from respkv.keyspace.slots import slot_of
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_replace import node_id, wipe
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.pages import DOCS
 
@@ -133,7 +133,7 @@ def test_each_runbook_brings_the_data_back(tmp_path: Path, resources: ExitStack)
 
     assert production.get("user:1") == b"alice"  # so this node has applied everything
     for node in cluster.nodes:
-        node.lose_power()
+        node.kill_group()
     for name in ("survivor", "data", "copy"):
         shutil.copytree(first.directory, tmp_path / name)
     (tmp_path / "copy" / "identity").write_text("damaged")

@@ -19,9 +19,9 @@ from redis.asyncio import Redis
 from redis.asyncio.cluster import RedisCluster
 
 from respkv.cli.server import parse_arguments
-from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment, free_ports, respkv
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until, wait_until
 from tests.manual.image import Image
 from tests.processes.injection.full_disk import full_flag, make_full

@@ -6,8 +6,8 @@ from itertools import count
 import pytest
 
 from tests.backup.deployment import Deployment
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.migration.sources import REDIS_7, Source
 
 

@@ -15,9 +15,9 @@ from random import Random
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import succeed
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import unpack_reference
 from tests.harness.wait import wait_until
 from tests.migration.data import fill
@@ -73,10 +73,10 @@ class Round:
                 self._inject(fault, rng)
             self.tool.wait_current(self.source)
             result = succeed("import", "--finish", "--port", self.target.port)
-        assert self.tool.status() == 0, self.tool.output()
+        assert self.tool.status() == 0, self.tool.log_text()
         assert_equal(self.source, self.target, self.kind)
         snapshots = len(self.tool.events("snapshot"))
-        assert snapshots == len(self.masters) + faults.count("source"), self.tool.output()
+        assert snapshots == len(self.masters) + faults.count("source"), self.tool.log_text()
         back = Source(REDIS_7 if self.kind == REDIS_6 else self.kind, self.home / "back")
         dialect = "valkey" if self.kind == VALKEY else "redis"
         succeed("export", back.directory / "dump.rdb", "--for", dialect, "--port", self.target.port)

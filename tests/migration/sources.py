@@ -1,11 +1,10 @@
 """Real Redis and Valkey servers and clusters, which tests kill and restart."""
 
-import subprocess
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests.backup.deployment import Deployment
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import conda_server, peer_server, reference_server
 from tests.harness.wait import wait_until
 
@@ -36,14 +35,12 @@ class Source(ServerProcess):
         words += ["--repl-diskless-sync-delay", "0", "--hz", "100", "--save", ""]
         if self.kind != REDIS_6:
             words += ["--enable-debug-command", "yes", "--shutdown-timeout", "1"]
-        with self.log.open("ab") as log:
-            command = [program_of(self.kind), *words, *self.options]
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
+        self.spawn([program_of(self.kind), *words, *self.options])
 
     def _answers(self) -> bool:
         return self.ask(b"PING", seconds=2).startswith((b"+PONG", b"-NOAUTH"))
 
-    def __exit__(self, *_: object) -> None:
+    def close(self):
         self.kill()
 
     def saved(self) -> Path:

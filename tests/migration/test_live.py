@@ -57,7 +57,7 @@ def test_commands_over_several_slots_are_split_or_named(source, cluster, tmp_pat
         assert content(cluster, REDIS_7) == content(source.data, REDIS_7)
         source.data.run("RENAME a b")
         assert tool.status() == 1
-        assert "RENAME 'a' 'b' has keys in several slots" in tool.output()
+        assert "RENAME 'a' 'b' has keys in several slots" in tool.log_text()
     assert cluster.info("respkv_importing") == "1"
     assert succeed("import", "--abort", "--port", cluster.port)["aborted"] == source.url
     assert cluster.run("GET a") == [b"1"]
@@ -193,7 +193,7 @@ def test_a_failed_cut_over_leaves_the_source_in_use(source, target, tmp_path):
         tool.wait_current(source.data)
         target.call("FLUSHALL")
         assert tool.status() == 1
-        assert "cancelled by a flush" in tool.output()
+        assert "cancelled by a flush" in tool.log_text()
 
 
 def test_an_import_continues_at_the_promoted_replica(source, start, target, tmp_path):

@@ -59,7 +59,7 @@ def test_a_shutdown_does_not_wait_for_the_import(start, target, tmp_path):
     source = start(REDIS_7, "--shutdown-timeout", 3_600, "--min-replicas-to-write", 1)
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
-        assert "min-replicas-to-write" in tool.output()
+        assert "min-replicas-to-write" in tool.log_text()
         source.process.terminate()
         assert source.process.wait(WAIT_TIMEOUT_SECONDS) == 0
 

@@ -1,7 +1,6 @@
 """Runs a live `respkv import` as a process. The other tools run through `tests.backup.tools`."""
 
 import json
-import subprocess
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -10,52 +9,35 @@ from respkv.cluster.info_parser import parse_info
 from respkv.migration.target import deployment
 from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
-from tests.conftest import ServerProcess
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.migration.data import content
 
 
-class LiveImport:
+class LiveImport(Process):
     """A context manager, which kills the process at its end."""
 
     def __init__(self, directory: Path, url: str, target: Deployment, *options: str) -> None:
         self._words = "import", url, "--json", *options
         self._target = target
-        self._log = directory / "import.log"
+        super().__init__(directory / "import.log")
 
-    def __enter__(self):
+    def start(self):
         self.launch()
-        return self
 
-    def __exit__(self, *_):
+    def close(self):
         self.kill()
 
     def launch(self):
         """Start the process without waiting."""
         words = *self._words, "--port", str(self._target.port)
-        with self._log.open("ab") as log:
-            command = [ServerProcess.python, "-P", "-m", "respkv", *words]
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def kill(self):
-        """Send SIGKILL."""
-        self.process.kill()
-        self.process.wait()
-
-    def output(self):
-        """Return what all runs have printed."""
-        return self._log.read_text()
+        self.spawn([ServerProcess.python, "-P", "-m", "respkv", *words])
 
     def events(self, kind):
         """Return the events of one kind."""
-        lines = self.output().splitlines(keepends=True)
+        lines = self.log_text().splitlines(keepends=True)
         events = [json.loads(line) for line in lines if line[0] == "{" and line[-2:] == "}\n"]
         return [each for each in events if each.get("event") == kind]
-
-    def wait(self, condition):
-        """Wait for a condition; the process must keep running."""
-        wait_until(lambda: self.process.poll() is not None or condition(), self.output)
-        assert self.process.poll() is None, self.output()
 
     def wait_current(self, source: Deployment):
         """Wait until the target has committed what the masters have written so far."""

@@ -10,8 +10,8 @@ import pytest
 import redis
 
 from tests.commands.reference import Reference, Served, Server
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system

@@ -18,10 +18,10 @@ from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.runtime.alarms import Alarms
 from respkv.node.stats.readiness import Readiness
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system

@@ -14,8 +14,9 @@ import respkv.node.commands  # noqa: F401  (declares all commands)
 from respkv.commands.introspection.describe import find
 from tests.commands.newer.versions import is_changed
 from tests.commands.prose import without_prose
-from tests.commands.reference import RawConnection, Reference, split
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 
@@ -36,12 +37,12 @@ def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> I
         paths = directory / "redis.sock", directory / "ours.sock"
         # Raise the client ids, so that they differ from other numbers in replies
         for path in 20 * paths:
-            RawConnection(path).close()
+            BytesClient(path).close()
         yield paths
     reference.close()
 
 
-def play(open_one: Callable[[], RawConnection], script: str, resp: int) -> list[tuple[str, bytes]]:
+def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tuple[str, bytes]]:
     """Run each `connection> command` line and return the replies; lines with # are comments.
 
     PUSHES returns the messages pushed to the connection. $ID is the id of the first connection, and
@@ -49,9 +50,9 @@ def play(open_one: Callable[[], RawConnection], script: str, resp: int) -> list[
     """
     replies: list[tuple[str, bytes]] = []
     with contextlib.ExitStack() as stack:
-        connections: dict[str, RawConnection] = {}
+        connections: dict[str, BytesClient] = {}
 
-        def connect(name: str) -> RawConnection:
+        def connect(name: str) -> BytesClient:
             connection = connections[name] = open_one()
             stack.callback(connection.close)
             if resp == 3:
@@ -82,7 +83,7 @@ def play(open_one: Callable[[], RawConnection], script: str, resp: int) -> list[
 
 
 def compare(sockets: Sockets, script: str, resp: int) -> None:
-    reference, ours = [partial(RawConnection, path) for path in sockets]
+    reference, ours = [partial(BytesClient, path) for path in sockets]
     assert play(ours, script, resp) == play(reference, script, resp)
 
 
@@ -119,7 +120,7 @@ def test_command_docs_has_the_same_structure_as_in_redis(sockets: Sockets, name:
 
 def _command_docs(path: Path, name: str) -> dict[str, object]:
     reader = hiredis.Reader()
-    with contextlib.closing(RawConnection(path)) as connection:
+    with BytesClient(path) as connection:
         connection.call([b"HELLO", b"3"])
         reader.feed(without_prose(connection.call(split(f"COMMAND DOCS {name}"))))
     [docs] = reader.gets().values()
@@ -164,7 +165,7 @@ def _command_info(path: Path, name: str) -> dict[str, object]:
 
 
 def _names(path: Path, pattern: str) -> set[str]:
-    connection = RawConnection(path)
+    connection = BytesClient(path)
     words = ["COMMAND", "LIST", *([] if pattern == "" else ["FILTERBY", "PATTERN", pattern])]
     lines = connection.call([word.encode() for word in words]).split(b"\r\n")
     connection.close()

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.processes.injection.wrong_clock import set_clock
 
 pytestmark = pytest.mark.system

@@ -10,7 +10,7 @@ from respkv.cluster.replacements import Replacement
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.multiraft.cluster_file import Membership, is_member
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 INITIAL_CLUSTER = InitialCluster(
     "c", 16, 2, [Member(d * 40, "", 7000, 17000, "", "host") for d in "12"]

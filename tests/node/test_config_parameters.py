@@ -14,8 +14,9 @@ from respkv.config.rewrite import rewritten
 from respkv.config.secrets import SECRETS
 from respkv.config.tokenizer import to_text
 from respkv.wire.reply import encode
-from tests.commands.reference import RawConnection, Reference
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 
@@ -40,7 +41,7 @@ NOT_COMPARED = {
 TLS = {name for name in OPTIONS if name.startswith("tls-")}
 
 
-Pair = tuple[RawConnection, RawConnection]
+Pair = tuple[BytesClient, BytesClient]
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +50,8 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
-        theirs = RawConnection(directory / "redis.sock")
-        ours = RawConnection(directory / "ours.sock")
+        theirs = BytesClient(directory / "redis.sock")
+        ours = BytesClient(directory / "ours.sock")
         yield theirs, ours
         theirs.close()
         ours.close()
@@ -80,7 +81,7 @@ def test_a_pattern_matches_the_same_parameters_as_in_redis(pair: Pair, pattern: 
     assert ours & known_to(pair[0]) == theirs
 
 
-def known_to(server: RawConnection) -> set[bytes]:
+def known_to(server: BytesClient) -> set[bytes]:
     """Return the names of all parameters of a server."""
     return names_in(server.call([b"CONFIG", b"GET", b"*"]))
 
@@ -245,13 +246,13 @@ def test_every_value_survives_config_rewrite(tmp_path: Path) -> None:
             for name, text in zip(names, SPECIAL_VALUES[at:], strict=False)
         ]
         with server:
-            client = RawConnection(socket)
+            client = BytesClient(socket)
             for name, text in wanted:
                 assert client.call([b"CONFIG", b"SET", name, text]) == b"+OK\r\n"
             assert client.call([b"CONFIG", b"REWRITE"]) == b"+OK\r\n"
             client.close()
         with server:
-            client = RawConnection(socket)
+            client = BytesClient(socket)
             for name, text in [*wanted, (b"hz", b"20")]:
                 assert client.call([b"CONFIG", b"GET", name]) == encode([name, text], 2)
             client.close()

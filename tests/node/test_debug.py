@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.commands.reference import RawConnection, Reference, split
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -27,7 +28,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
 
 
 def replies_of(path: Path, lines: list[str], resp: int = 2) -> list[tuple[str, bytes]]:
-    connection = RawConnection(path)
+    connection = BytesClient(path)
     if resp == 3:
         connection.call([b"HELLO", b"3"])
     replies = [(line, connection.call(split(line))) for line in lines]
@@ -142,7 +143,7 @@ def test_replies_and_digests_match_redis(pair: Pair, resp: int) -> None:
 def test_each_protocol_type_is_encoded_as_in_redis(pair: Pair, kind: str, resp: int) -> None:
     received = []
     for path in pair:
-        connection = RawConnection(path)
+        connection = BytesClient(path)
         if resp == 3:
             connection.call([b"HELLO", b"3"])
         connection.send([b"DEBUG", b"PROTOCOL", kind.encode()])
@@ -156,7 +157,7 @@ def test_each_protocol_type_is_encoded_as_in_redis(pair: Pair, kind: str, resp: 
 
 
 def test_sleep_blocks_only_its_own_client(pair: Pair) -> None:
-    sleeping, awake = RawConnection(pair[1]), RawConnection(pair[1])
+    sleeping, awake = BytesClient(pair[1]), BytesClient(pair[1])
     sleeping.send([b"DEBUG", b"SLEEP", b"1000"])
     assert awake.call([b"SET", b"k", b"v"]) == b"+OK\r\n"
     assert awake.call([b"GET", b"k"]) == b"$1\r\nv\r\n"
@@ -179,7 +180,7 @@ def test_reload_preserves_values_deadlines_and_blocked_calls(pair: Pair) -> None
         client.hset("h", mapping={"a": 1})
         client.zadd("z", {"m": 1.5})
         digest = client.execute_command("DEBUG", "DIGEST")
-        waiting = RawConnection(pair[1])
+        waiting = BytesClient(pair[1])
         waiting.send([b"BLPOP", b"l", b"0"])
         wait_until(lambda: client.info("clients")["blocked_clients"])
         for name in ("RELOAD", "LOADAOF"):

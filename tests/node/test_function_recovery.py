@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from tests.cluster.test_functions import COUNTER, OTHER
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -4,12 +4,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.commands.reference import RawConnection, Reference
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 
-Pair = tuple[RawConnection, RawConnection]
+Pair = tuple[BytesClient, BytesClient]
 COMMANDS_BY_SETUP = {
     "SET k 10": (
         "GET k", "STRLEN k", "TYPE k", "EXISTS k", "TTL k", "EXPIRETIME k", "OBJECT ENCODING k",
@@ -35,14 +36,14 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     reference = Reference(directory, *policy)
     ours_at = directory / "ours.sock"
     with ServerProcess(directory / "data", "--unixsocket", str(ours_at), *policy):
-        theirs, ours = RawConnection(directory / "redis.sock"), RawConnection(ours_at)
+        theirs, ours = BytesClient(directory / "redis.sock"), BytesClient(ours_at)
         yield theirs, ours
         theirs.close()
         ours.close()
     reference.close()
 
 
-def resets_idle_time(connection: RawConnection, made_by: str, command: str) -> bool:
+def resets_idle_time(connection: BytesClient, made_by: str, command: str) -> bool:
     """Return whether `command` resets the idle time of a key that was idle for 5,000 s."""
     for words in ("FLUSHALL", "RPUSH other a", made_by):
         connection.call(words.encode().split())

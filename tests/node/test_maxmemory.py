@@ -7,8 +7,9 @@ import pytest
 import redis
 
 from respkv.commands.table import TABLE
-from tests.commands.reference import RawConnection, Reference, split
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -99,7 +100,7 @@ def test_the_same_commands_are_refused_over_the_limit_as_in_redis(tmp_path: Path
     reference = Reference(tmp_path)
     with ServerProcess(tmp_path / "data", "--unixsocket", str(tmp_path / "ours.sock")):
         for path in ("ours.sock", "redis.sock"):
-            connections = [RawConnection(tmp_path / path) for _ in range(3)]
+            connections = [BytesClient(tmp_path / path) for _ in range(3)]
             replies.append(
                 [
                     (line, connections[int(line[0]) - 1].call(split(line[3:])))

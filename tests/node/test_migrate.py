@@ -15,8 +15,8 @@ from respkv.errors import CommandError
 from respkv.wire.reply import encode
 from tests.commands.prose import without_prose
 from tests.commands.reference import Reference, split
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -8,8 +8,9 @@ import pytest
 import redis
 
 from tests.commands.comparison import parse
-from tests.commands.reference import RawConnection, Reference, split
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -60,16 +61,16 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     reference.close()
 
 
-def send_all(path: Path, *before: str) -> RawConnection:
+def send_all(path: Path, *before: str) -> BytesClient:
     """Send the commands one by one, and return their connection."""
-    connection = RawConnection(path)
+    connection = BytesClient(path)
     for line in (*before, *SHOWN.strip().splitlines()):
         connection.call(split(line))
     return connection
 
 
 def monitored(path: Path) -> list[bytes]:
-    monitor, end = RawConnection(path), RawConnection(path)
+    monitor, end = BytesClient(path), BytesClient(path)
     assert monitor.call([b"MONITOR"]) == b"+OK\r\n"
     send_all(path).close()
     end.call([b"ECHO", b"end"])

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
-from tests.harness.text_client import InlineClient
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -11,9 +11,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority, Issued
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 AT_ONCE = Retry(NoBackoff(), 0)  # redis-py's own retries would take seconds

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import TlsServer
 

@@ -11,8 +11,8 @@ import hiredis
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.records import FIRST_BATCH_AT
 from respkv.log.recovery import recover
+from tests.harness.async_client import Connection
 from tests.harness.local_cluster import LocalCluster, LocalNode
-from tests.harness.raw_client import Connection
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 from tests.processes.injection.full_disk import full_flag
 from tests.processes.injection.wrong_clock import set_clock

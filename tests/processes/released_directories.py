@@ -19,9 +19,9 @@ from functools import partial
 from pathlib import Path
 
 from respkv.cluster.view import BUS_PORT_OFFSET
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import Process, ServerProcess
 from tests.harness.releases import RELEASES, extract
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.releases.contents import Archive, archives, check
@@ -61,14 +61,12 @@ def _check_dev_cluster(archive: Archive, folder: Path, ports: list[int]) -> None
     words = [sys.executable, "-m", "respkv", "dev-cluster", "--dir", str(directory)]
     if is_replicated:
         words.append("--one-server")
-    with log.open("wb") as out:
-        process = subprocess.Popen([*words, "--port", str(ports[0])], stdout=out, stderr=out)
-    try:
+    with Process(log).spawn([*words, "--port", str(ports[0])]) as dev_cluster:
         local_cluster = (LocalReplicated if is_replicated else LocalCluster)(
             folder, count=len(ports)
         )
         for node, port in zip(local_cluster.nodes, ports, strict=True):
-            node.port, node.process = port, process
+            node.port, node.process = port, dev_cluster.process
         wait_until(
             lambda: all(map(_answers, local_cluster.nodes)),
             lambda: "".join(each.read_text() for each in (log, *directory.glob("*.log"))),
@@ -78,9 +76,7 @@ def _check_dev_cluster(archive: Archive, folder: Path, ports: list[int]) -> None
         _run_tool(ports[0], "cluster", "upgrade")
         with _added_node(folder, ports[0], *node_mode) as joining_node:
             check(archive, joining_node.port)
-    finally:
-        process.terminate()
-        process.wait(WAIT_TIMEOUT_SECONDS)
+        dev_cluster.stop()
 
 
 @contextlib.contextmanager

@@ -16,8 +16,8 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.conftest import ServerProcess
-from tests.harness.raw_client import Connection
+from tests.harness.async_client import Connection
+from tests.harness.process import ServerProcess
 from tests.harness.reports import write_report
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.processes.load.writers import Verdict, WriteOutcomes, judge, write
@@ -74,7 +74,7 @@ async def _load_then_kill(
                 if b"rdb_bgsave_in_progress:0" in info:
                     snapshot = "done"
         if lossy:
-            server.lose_power()
+            server.kill_group()
         else:
             server.kill()
         client.close()

@@ -1,7 +1,6 @@
 """Request limits and protocol errors, compared byte for byte with redis-server."""
 
 import socket
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,32 +12,19 @@ from respkv.errors import ProtocolError
 from respkv.wire.inline import split_inline
 from respkv.wire.reply import encode
 from respkv.wire.request import RequestParser
-from tests.harness.reference_programs import reference_server
+from tests.commands.reference import Reference
 
 NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 
 
-class RedisServer:
+class RedisServer(Reference):
     """A redis-server on a Unix socket; each stream gets its own connection."""
-
-    def __init__(self, directory: Path, *options: str) -> None:
-        self._path = str(directory / "redis.sock")
-        self._process = subprocess.Popen(
-            [reference_server(), "--port", "0", "--unixsocket", self._path]
-            + ["--dir", str(directory), "--save", "", *options],
-            stdout=subprocess.PIPE,
-        )
-        assert self._process.stdout is not None
-        for line in self._process.stdout:
-            if b"ready to accept connections" in line:
-                return
-        raise RuntimeError("redis-server did not start")
 
     def answers(self, stream: bytes) -> bytes:
         """Send the stream and return all bytes received until the connection closes."""
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(20)
-            connection.connect(self._path)
+            connection.connect(str(self._path))
             received = b""
             try:
                 connection.sendall(stream)
@@ -51,12 +37,6 @@ class RedisServer:
             except ConnectionResetError:
                 pass
             return received
-
-    def close(self) -> None:
-        self._process.terminate()
-        self._process.wait()
-        assert self._process.stdout is not None
-        self._process.stdout.close()
 
 
 def serve(directory: Path, *options: str) -> Iterator[RedisServer]:

@@ -3,7 +3,6 @@
 import json
 import os
 import shutil
-import subprocess
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,7 +10,7 @@ import httpx
 
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
-from tests.harness.wait import wait_until
+from tests.harness.process import Process
 from tests.tiers.conda_forge import conda_program
 
 VERSION = "4.18"
@@ -40,13 +39,13 @@ def environment(endpoint, **overrides):
     return inherited | keys | {"AWS_ENDPOINT_URL": endpoint} | overrides
 
 
-class SeaweedFS:
+class SeaweedFS(Process):
     """One process with all services and one bucket; use it as a context manager."""
 
     def __init__(self, program, directory):
         self._program = program
         self._directory = directory
-        self._log = directory / "weed.log"
+        super().__init__(directory / "weed.log")
         names = [f"{service}.port{kind}" for service in _SERVICES for kind in ("", ".grpc")]
         self._ports = {name: listening_port() for name in [*names, "s3.port.https"]}
         self.endpoint = f"http://127.0.0.1:{self._ports['s3.port']}"
@@ -83,20 +82,16 @@ class SeaweedFS:
             "s3.port.iceberg": 0,
             **self._ports,
         }
-        with self._log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [self._program, "server", "-s3", *[f"-{k}={v}" for k, v in options.items()]],
-                stdout=log,
-                stderr=log,
-                cwd=self._directory,
-                env={
-                    "HOME": str(self._directory),
-                    "TMPDIR": str(self._directory),
-                    "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1",
-                },
-            )
-        wait_until(lambda: self.process.poll() is not None or self._is_ready(), self._log.read_text)
-        assert self.process.poll() is None, self._log.read_text()
+        self.spawn(
+            [self._program, "server", "-s3", *[f"-{k}={v}" for k, v in options.items()]],
+            cwd=self._directory,
+            env={
+                "HOME": str(self._directory),
+                "TMPDIR": str(self._directory),
+                "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1",
+            },
+        )
+        self.wait(self._is_ready)
 
     def _is_ready(self):
         """Create the bucket through the filer, whose port needs no signature."""
@@ -108,19 +103,10 @@ class SeaweedFS:
         return False
 
     def kill(self):
-        self.process.kill()
-        self.process.wait()
+        super().kill()
         for service in _SERVICES:  # no option moves these sockets out of /tmp
             port = self._ports[f"{service}.port.grpc"]
             Path(f"/tmp/seaweedfs-{service}-grpc-{port}.sock").unlink(missing_ok=True)
 
-    def __enter__(self):
-        try:
-            self.start()
-        except BaseException:
-            self.kill()
-            raise
-        return self
-
-    def __exit__(self, *_):
+    def close(self):
         self.kill()

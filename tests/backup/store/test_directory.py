@@ -21,7 +21,7 @@ def test_follow_fails_when_its_directory_is_gone(source, url, tmp_path, is_repla
         if is_replaced:
             shutil.copytree(moved, url)
         assert follow.process.wait(WAIT_TIMEOUT_SECONDS) == 1
-    assert "removed, replaced or unmounted" in follow.output()
+    assert "removed, replaced or unmounted" in follow.log_text()
     assert url.exists() == is_replaced
 
 

@@ -2,7 +2,6 @@
 
 import json
 import signal
-import subprocess
 import sys
 import threading
 from contextlib import ExitStack
@@ -12,8 +11,8 @@ import pytest
 import redis
 
 from tests.backup.store.seaweedfs import BUCKET, MISSING, SECRET, SeaweedFS, environment, find_weed
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -35,33 +34,27 @@ def nodes(s3, tmp_path_factory):
         yield source, target
 
 
-class Tool:
+class Tool(Process):
     """A running `respkv` command, whose output goes to a file."""
 
     def __init__(self, arguments, variables, path):
-        self._path = path
-        with path.open("wb") as file:
-            command = [sys.executable, "-m", "respkv", *map(str, arguments)]
-            self.process = subprocess.Popen(command, stdout=file, stderr=file, env=variables)
-
-    def output(self):
-        return self._path.read_text()
+        super().__init__(path)
+        path.write_bytes(b"")
+        self.spawn([sys.executable, "-m", "respkv", *map(str, arguments)], env=variables)
 
     def wait_for(self, text):
-        wait_until(lambda: text in self.output() or self.process.poll() is not None, self.output)
-        assert text in self.output()
+        wait_until(
+            lambda: text in self.log_text() or self.process.poll() is not None, self.log_text
+        )
+        assert text in self.log_text()
 
     def finish(self, status=0):
-        assert self.process.wait(WAIT_TIMEOUT_SECONDS) == status, self.output()
-        assert SECRET not in self.output()
-        return self.output()
+        assert self.process.wait(WAIT_TIMEOUT_SECONDS) == status, self.log_text()
+        assert SECRET not in self.log_text()
+        return self.log_text()
 
     def result(self):
         return json.loads(self.finish().splitlines()[-1])
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
 
 @pytest.fixture
@@ -141,7 +134,7 @@ def test_a_live_writer_keeps_the_lock_and_a_killed_or_paused_one_loses_it(respkv
     successors = [respkv("backup", "follow", url) for url in urls]
     for successor in successors:
         successor.wait_for("continuing")
-        assert "taking over" in successor.output()
+        assert "taking over" in successor.log_text()
     source.set("after", 2)
     for successor in successors:
         successor.process.terminate()

@@ -8,7 +8,7 @@ import pytest
 
 from respkv.keyspace.slots import slot_of
 from tests.cluster.failover.test_catch_up import wait_for_save
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.cluster import Node
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster
@@ -16,7 +16,7 @@ from tests.harness.wait import wait_until
 from tests.processes.load.queue_workers import Workers
 
 
-def block(node: Node, *argv: bytes) -> RawClient:
+def block(node: Node, *argv: bytes) -> Client:
     """Send a command on a new connection, and return the connection once the command blocks."""
     before = node.blocked_clients()
     client = node.raw_client()

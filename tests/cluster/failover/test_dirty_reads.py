@@ -4,8 +4,8 @@ import pytest
 
 from respkv.replica.core import writes
 from respkv.wire.streamed_reply import LONG_ITEMS
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient
 
 SET_DIRTY = ("EVAL", "return redis.call('SET', KEYS[1], 'dirty')", "1", "{k}")
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 'dirty' end)"
@@ -93,9 +93,9 @@ def test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round(
                 follower.hang_disk(1)
             leader.pause()  # so that both reads arrive in one turn
             script = "EVAL \"return redis.call('SET', 'x', 'new')\" 0"
-            writer.send("WATCH a", script, "SET a 1", f"SET b {'b' * 200}")
+            writer.send_all("WATCH a", script, "SET a 1", f"SET b {'b' * 200}")
             nodes.advance(0.01)
-            reader.send("GET x")
+            reader.send_all("GET x")
             nodes.advance(0.01)
             leader.resume()
             assert reader.reply() == b"old"

@@ -7,7 +7,7 @@ from pathlib import Path
 import hiredis
 import pytest
 
-from tests.harness.cluster import NOT_RUN
+from tests.harness.client import NOT_RUN
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.full_disk import full_flag, make_full

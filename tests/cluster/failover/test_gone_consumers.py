@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
@@ -24,7 +24,7 @@ def replicated() -> Iterator[SimulatedReplicatedCluster]:
         yield cluster
 
 
-def blocked(node: SimulatedNode, command: str) -> RawClient:
+def blocked(node: SimulatedNode, command: str) -> Client:
     client = node.raw_client()
     client.send_all(command)
     wait_until(node.blocked_clients)

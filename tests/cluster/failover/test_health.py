@@ -9,7 +9,7 @@ import pytest
 from respkv.admin.health import SECTIONS, cluster_problems, failures_tolerated
 from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
 INVALIDATE_ALL = [b"invalidate", None]
@@ -51,13 +51,13 @@ def verdict(answering: list[SimulatedNode]) -> tuple[list[str], int | None]:
     return [problem["what"] for problem in found], failures_tolerated(infos)
 
 
-def subscriber(node: SimulatedNode) -> RawClient:
+def subscriber(node: SimulatedNode) -> Client:
     client = node.raw_client()
     assert client.call("SUBSCRIBE", "news") == [b"subscribe", b"news", 1]
     return client
 
 
-def caching_client(node: SimulatedNode) -> RawClient:
+def caching_client(node: SimulatedNode) -> Client:
     client = node.raw_client(resp=3)
     assert client.call("CLIENT", "TRACKING", "ON", "BCAST") == b"OK"
     return client

@@ -16,9 +16,9 @@ from respkv.config import read_config
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.multiraft.cluster_file import Membership
 from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 MEMBERS = [Member(name, "old", 1, 2, "", "old") for name in "abc"]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster
 
 

@@ -12,8 +12,8 @@ import pytest
 import redis
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster, LocalNode
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 

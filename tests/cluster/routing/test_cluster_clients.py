@@ -10,8 +10,8 @@ import pytest
 import redis
 import redis.asyncio
 
+from tests.harness.async_client import Connection
 from tests.harness.local_cluster import LocalCluster
-from tests.harness.raw_client import Connection
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import until
 from tests.processes.load.cluster_writers import ClusterClient

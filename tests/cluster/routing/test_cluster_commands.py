@@ -10,8 +10,8 @@ from redis import Redis, ResponseError
 from redis.cluster import RedisCluster
 
 from tests.cluster.views import LEADERS, View, describe_node, write_view
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 
 IDS = {number: f"{number}" * 40 for number in (1, 2, 3)}
 

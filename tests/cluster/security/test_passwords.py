@@ -9,9 +9,9 @@ import pytest
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED, join_refusal
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.cluster.membership.test_scaling import address, cluster_cli
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 KINDS = [SimulatedCluster, SimulatedReplicatedCluster]

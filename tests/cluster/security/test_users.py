@@ -4,8 +4,8 @@ import pytest
 import redis
 from redis.exceptions import NoPermissionError
 
+from tests.harness.client import InlineClient, call_with_retries
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient, call_with_retries
 from tests.harness.wait import wait_until
 
 
@@ -58,11 +58,9 @@ def test_a_script_has_the_permissions_of_its_caller_on_any_node(position: int) -
         assert client.eval("return redis.call('SET', 'a', 'x')", 0) == b"OK"
         assert nodes.nodes[position].call("GET", "b") == b"secret"
         with nodes.nodes[position].raw_client() as connection:
-            connection.socket.sendall(b"AUTH bob pw\r\n")
+            connection.send_bytes(b"AUTH bob pw\r\n")
             assert connection.replies(1) == [b"OK"]
-            connection.socket.sendall(
-                b"EVAL \"return redis.call('GET','b')\" 0\r\nAUTH default x\r\n"
-            )
+            connection.send_bytes(b"EVAL \"return redis.call('GET','b')\" 0\r\nAUTH default x\r\n")
             refused, login = connection.replies(2)
             assert "can't access at least one" in str(refused)
             assert login == b"OK"
@@ -82,7 +80,7 @@ def test_a_delayed_read_sees_nothing_written_after_its_permission_was_revoked(
         with InlineClient(nodes.leader() if at_leader else nodes.followers()[0], "bob pw") as bob:
             assert bob(reads) == b"OK"
             lines = [*["WATCH b", "SET b 1"] * 200, "WATCH b", "GET x"]  # each WATCH waits
-            bob.send(*lines)
+            bob.send_all(*lines)
             bob.reply()
             assert admin("ACL SETUSER bob resetkeys ~b") == b"OK"
             assert admin("SET x hidden") == b"OK"
@@ -100,7 +98,7 @@ def test_clients_of_a_cut_off_node_are_refused_and_then_disconnected() -> None:
             nodes.cut(isolated)
             call_with_retries(leader, "ACL DELUSER bob")
             call_with_retries(leader, "ACL SETUSER default >sesame")
-            for reply in bob.all("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
+            for reply in bob.pipeline("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
                 assert "TRYAGAIN no leader has confirmed" in reply
             with InlineClient(isolated) as stranger:
                 assert stranger("PING") == b"PONG"

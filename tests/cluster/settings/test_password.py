@@ -9,10 +9,10 @@ import pytest
 from respkv.acl.user import hash_of
 from respkv.simulation.machine import DIRECTORY
 from tests.cluster.settings.nodes import KINDS, call, replace, restart, values
-from tests.conftest import ServerProcess
+from tests.harness.client import InlineClient
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient
 from tests.harness.wait import wait_until
 from tests.http.test_process import status_at
 
@@ -170,7 +170,7 @@ def test_http_and_config_rewrite_follow_a_shared_password(tmp_path: Path) -> Non
 
     def run(password: str, *lines: str) -> list[object]:
         with InlineClient(server, f"default {password}") as talk:
-            return talk.all(*lines)
+            return talk.pipeline(*lines)
 
     def http_accepts(password: str) -> None:
         wait_until(lambda: status_at(port, password=password) == 200, server.log.read_text)

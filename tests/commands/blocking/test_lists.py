@@ -5,7 +5,8 @@ A script line is `connection: command`. A later `connection?` reads the reply of
 
 import pytest
 
-from tests.commands.reference import RawConnection, Reference, Served, split
+from tests.commands.reference import Reference, Served, split
+from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
 
 CASES = {
@@ -462,7 +463,7 @@ def wait_until_blocked(server: Reference | Served, count: int) -> None:
 
 
 def test_blocked_call_is_dropped_when_its_connection_closes(served: Served) -> None:
-    waits: RawConnection = served.connect()
+    waits: BytesClient = served.connect()
     waits.send([b"BLPOP", b"k", b"0"])
     wait_until_blocked(served, 1)
     waits.close()

@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.commands.comparison import call, call_with, shared
-from tests.commands.reference import Argv, RawConnection, Reference, Served
+from tests.commands.reference import Argv, Reference, Served
+from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
 
 KEYS: Final = [b"k1", b"k2", b"k3", b"k4"]
@@ -90,7 +91,7 @@ def play(sequence: list[Step], server: Reference | Served) -> list[list[tuple[in
 
 
 def settle(
-    server: Reference | Served, connections: list[RawConnection], outstanding: list[int]
+    server: Reference | Served, connections: list[BytesClient], outstanding: list[int]
 ) -> list[tuple[int, bytes]]:
     """Read replies until all other connections are blocked; update `outstanding`."""
     replies = []

@@ -117,8 +117,8 @@ def test_replies_keep_their_order_under_backpressure(reference: Reference, serve
         calls = pipeline(rng)
         found = []
         for first, second in connections:
-            found.append(first.call_all(calls))
-            found[-1] += second.call_all(calls)  # the same calls again, from another client
+            found.append(first.pipeline(*calls))
+            found[-1] += second.pipeline(*calls)  # the same calls again, from another client
         assert found[1] == found[0], calls
     for pair in connections:
         for connection in pair:

@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from tests.commands.reference import Argv, Reference, Served
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 COUNT = 25_000  # enough items for a reply to be streamed
 NUMBERS = [b"%d" % (number * 7_919 % 30_011) for number in range(COUNT)]

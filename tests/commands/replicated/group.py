@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Final
 
 from respkv.config import option_of
-from tests.commands.reference import Argv, RawConnection, Server
+from tests.commands.reference import Argv, Server
 from tests.commands.replicated.differences import as_standalone, for_three_nodes
+from tests.harness.client import BytesClient
 from tests.harness.local_replicated import LocalReplicated
 
 _LISTENS: Final = re.compile(rb"SUBSCRIBE|TRACKING", re.IGNORECASE)
@@ -45,13 +46,13 @@ class Group(Server):
             self._connections = {resp: self._open(self.paths[resp - 2], resp) for resp in (2, 3)}
             self._stack = stack.pop_all()
 
-    def connect(self, resp: int = 2) -> RawConnection:
+    def connect(self, resp: int = 2) -> BytesClient:
         """Return a new connection, which the caller must close."""
         position = self._opened + resp - 2 if self.is_spread else 0
         self._opened += 1
         return self._open(self.paths[position % len(self.paths)], resp)
 
-    def _open(self, path: Path, resp: int) -> RawConnection:
+    def _open(self, path: Path, resp: int) -> BytesClient:
         connection = _Connection(path, self)
         if resp == 3:
             connection.call([b"HELLO", b"3"])
@@ -76,9 +77,9 @@ class Group(Server):
         return replies
 
     @contextlib.contextmanager
-    def _visit(self, path: Path) -> Iterator[RawConnection]:
+    def _visit(self, path: Path) -> Iterator[BytesClient]:
         """Open a connection that is gone before any test can list it."""
-        with contextlib.closing(RawConnection(path)) as connection:
+        with BytesClient(path) as connection:
             if self._password:
                 connection.call([b"AUTH", self._password])
             yield connection
@@ -118,7 +119,7 @@ class Group(Server):
         assert self._cluster.errors_logged() == []
 
 
-class _Connection(RawConnection):
+class _Connection(BytesClient):
     """A connection to one node of a `Group`."""
 
     def __init__(self, path: Path, group: Group) -> None:

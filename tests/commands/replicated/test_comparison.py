@@ -47,7 +47,7 @@ class BehindScript(Server):
         self._connections = {resp: group.connect(resp) for resp in (2, 3)}
 
     def call(self, argv: Argv, resp: int = 2) -> bytes:
-        return self._connections[resp].call_all([[b"EVAL", b"return 0", b"0"], argv])[1]
+        return self._connections[resp].pipeline([b"EVAL", b"return 0", b"0"], argv)[1]
 
 
 @pytest.fixture(scope="module")

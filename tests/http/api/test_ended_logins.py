@@ -5,8 +5,8 @@ import redis
 
 from respkv.http.backend.connection import Login
 from respkv.http.backend.sessions import SESSIONS_MAX, Sessions
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.http.api.conftest import ADMIN, run
 

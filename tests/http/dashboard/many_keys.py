@@ -12,8 +12,8 @@ from pathlib import Path
 import redis
 from playwright.sync_api import Page, expect
 
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
 from tests.http.dashboard.browser import chromium, dashboard, open_page, region
 
 BATCH = 5000

@@ -6,8 +6,8 @@ import pytest
 import redis
 from playwright.sync_api import expect
 
-from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.http.dashboard import many_keys
 from tests.http.dashboard.browser import HTML, dashboard, figure, log_in, open_page, region, run

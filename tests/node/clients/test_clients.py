@@ -8,7 +8,7 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.commands.comparison import parse
-from tests.commands.reference import RawConnection, Reference, Served, Server
+from tests.commands.reference import Reference, Served, Server
+from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -30,7 +31,7 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Server]:
 BUSY_FUNCTION = BUSY.replace(b"SCRIPT", b"FUNCTION")
 
 
-def begin(server: Server, script: bytes) -> RawConnection:
+def begin(server: Server, script: bytes) -> BytesClient:
     """Start an endless script, and return once other clients get BUSY."""
     connection = server.connect()
     connection.send([b"EVAL", script, b"0"])
@@ -38,7 +39,7 @@ def begin(server: Server, script: bytes) -> RawConnection:
     return connection
 
 
-def begin_function(server: Server, body: bytes) -> RawConnection:
+def begin_function(server: Server, body: bytes) -> BytesClient:
     """Start an endless function, and return once other clients get BUSY."""
     code = b"#!lua name=lib\nredis.register_function('f', function(keys) %b end)" % body
     assert server.call([b"FUNCTION", b"LOAD", code]) == b"$3\r\nlib\r\n"

@@ -1,7 +1,7 @@
 """`report-role`: the role that a node in replicated mode shows to clients."""
 
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient
 
 
 def test_every_node_can_present_itself_as_a_lone_master() -> None:
@@ -12,7 +12,7 @@ def test_every_node_can_present_itself_as_a_lone_master() -> None:
             rows = []
             for node in nodes:
                 with InlineClient(node) as client:
-                    role, hello = client.all("ROLE", "HELLO")
+                    role, hello = client.pipeline("ROLE", "HELLO")
                 info = node.info("replication")
                 in_hello = hello[hello.index(b"role") + 1]
                 rows.append((info["role"], info["connected_slaves"], role[0], in_hello))

@@ -7,7 +7,7 @@ import redis
 from respkv.commands.introspection.describe import commands
 from respkv.commands.table import CONNECTION, NOSCRIPT
 from respkv.simulation.world import MILLISECOND
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

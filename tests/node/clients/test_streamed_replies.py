@@ -12,7 +12,8 @@ import pytest
 
 from respkv.wire.run import encode_command
 from tests.commands.comparison import comparable
-from tests.commands.reference import Argv, RawConnection, Reference, Served
+from tests.commands.reference import Argv, Reference, Served
+from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster, replies_of
 
 pytestmark = pytest.mark.system
@@ -151,7 +152,7 @@ def test_long_replies_preserve_pipeline_order(both: tuple[Served, Reference]) ->
     replies = []
     for server in both:
         connection = server.connect()
-        replies.append(connection.call_all(pipeline) + [connection.reply()])
+        replies.append(connection.pipeline(*pipeline) + [connection.reply()])
         connection.close()
     for index in (3, 7):  # HELLO replies identify the server
         replies[0][index] = replies[1][index] = b""
@@ -161,7 +162,7 @@ def test_long_replies_preserve_pipeline_order(both: tuple[Served, Reference]) ->
     assert replies[0] == replies[1]
 
 
-def begin(server: Served, argv: Argv) -> RawConnection:
+def begin(server: Served, argv: Argv) -> BytesClient:
     """Return a connection whose long reply has started, and stays in flight until it is read."""
     connection = server.connect()
     connection.send(argv)

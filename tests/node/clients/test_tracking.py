@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.commands.reference import RawConnection
-from tests.conftest import ServerProcess
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.node.test_against_redis import Sockets, sockets
 
@@ -18,13 +18,13 @@ pytestmark = pytest.mark.system
 __all__ = ["sockets"]
 
 
-def connect(path: Path) -> contextlib.closing[RawConnection]:
-    connection = RawConnection(path)
+def connect(path: Path) -> contextlib.closing[BytesClient]:
+    connection = BytesClient(path)
     connection.call([b"HELLO", b"3"])
     return contextlib.closing(connection)
 
 
-def pushes(connection: RawConnection) -> bytes:
+def pushes(connection: BytesClient) -> bytes:
     pushed, answer = b"", connection.call([b"PING"])
     while answer != b"+PONG\r\n":
         pushed += answer
@@ -32,7 +32,7 @@ def pushes(connection: RawConnection) -> bytes:
     return pushed
 
 
-def wait_for_pushes(connection: RawConnection, count: int) -> bytes:
+def wait_for_pushes(connection: BytesClient, count: int) -> bytes:
     """Wait for `count` invalidations, and return everything that was pushed."""
     pushed = bytearray()
 
@@ -181,7 +181,7 @@ def test_prefix_overlap_errors_match_redis(both: Sockets) -> None:
             assert [ours.call(argv) for argv in calls] == [theirs.call(argv) for argv in calls]
 
 
-def seconds(connection: RawConnection, *calls: list[bytes]) -> float:
+def seconds(connection: BytesClient, *calls: list[bytes]) -> float:
     """Return the duration of the last call, best of three rounds."""
     best = float("inf")
     for _ in range(3):

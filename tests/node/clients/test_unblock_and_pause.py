@@ -1,12 +1,13 @@
 """CLIENT UNBLOCK and CLIENT PAUSE behave as in redis-server."""
 
 import re
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from tests.commands.reference import RawConnection, split
+from tests.commands.reference import split
+from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
 from tests.node.test_against_redis import Sockets, sockets
 
@@ -22,8 +23,8 @@ class Pair:
     """A client that blocks, and an admin client that controls it."""
 
     def __init__(self, path: Path, stack: ExitStack) -> None:
-        self.waiting = stack.enter_context(closing(RawConnection(path)))
-        self.admin = stack.enter_context(closing(RawConnection(path)))
+        self.waiting = stack.enter_context(BytesClient(path))
+        self.admin = stack.enter_context(BytesClient(path))
         self.admin.call([b"FLUSHALL"])
         self.id = self.waiting.call([b"CLIENT", b"ID"])[1:-2].decode()
 
@@ -40,7 +41,7 @@ class Pair:
 
     def pipeline(self, *lines: str) -> list[bytes]:
         """Send a pipeline from the admin client and return the replies."""
-        return self.admin.call_all([split(line.replace("$ID", self.id)) for line in lines])
+        return self.admin.pipeline(*[split(line.replace("$ID", self.id)) for line in lines])
 
 
 @pytest.mark.parametrize("line", ["BLPOP k 0", "XREAD BLOCK 0 STREAMS k $", "WAIT 1 0"])

@@ -7,7 +7,7 @@ import pytest
 
 from respkv.wire.reply import encode
 from respkv.wire.run import encode_command
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.test_against_redis import Sockets, sockets
 

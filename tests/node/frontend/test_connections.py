@@ -8,8 +8,9 @@ import pytest
 import redis
 
 from tests.commands.prose import without_prose
-from tests.commands.reference import RawConnection, Reference
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.test_against_redis import Sockets, sockets
 
@@ -152,7 +153,7 @@ def test_a_paused_client_shows_as_blocked_and_can_be_killed(sockets: Sockets) ->
     for path in sockets:
         with redis.Redis(unix_socket_path=str(path), single_connection_client=True) as admin:
             admin.flushall()
-            waiting = RawConnection(path)
+            waiting = BytesClient(path)
             number = int(waiting.call([b"CLIENT", b"ID"])[1:])
             admin.execute_command("CLIENT PAUSE", 60_000, "WRITE")
             waiting.send([b"SET", b"a", b"b"])
@@ -284,10 +285,10 @@ def test_the_query_buffer_of_a_blocked_client_is_bounded(tmp_path: Path) -> None
     path = tmp_path / "s"
     options = ("--unixsocket", str(path), "--client-query-buffer-limit", "2mb")
     with ServerProcess(tmp_path / "data", *options):
-        waiting = RawConnection(path)
+        waiting = BytesClient(path)
         waiting.send([b"BLPOP", b"nosuch", b"0"])
         waiting.send_bytes(ECHO * 1_000)
-        other = RawConnection(path)
+        other = BytesClient(path)
         wait_until(lambda: b"blocked_clients:1" in other.call([b"INFO", b"clients"]))
         waiting.send_bytes(ECHO * 2_000)
         assert waiting.reply() == b""

@@ -8,11 +8,11 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
+from tests.harness.client import InlineClient
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
-from tests.harness.text_client import InlineClient
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
@@ -55,7 +55,7 @@ def test_a_reply_does_not_wait_for_a_later_write_that_cannot_commit(tmp_path):
             for node in followers:
                 node.pause()
             try:
-                talk.send("ECHO first", "SET key value")
+                talk.send_all("ECHO first", "SET key value")
                 assert talk.reply() == b"first"
             finally:
                 for node in followers:

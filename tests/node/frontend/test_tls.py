@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority, openssl
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import AT_ONCE, TlsServer
 

@@ -3,7 +3,6 @@
 import contextlib
 import socket
 import ssl
-import subprocess
 import warnings
 from collections.abc import Iterator
 
@@ -47,8 +46,7 @@ class RedisWithTls(TlsServer):
     def launch(self) -> None:
         self.directory.mkdir()
         options = ("--dir", str(self.directory), "--save", "", *self.options)
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen([reference_server(), *options], stdout=log)
+        self.spawn([reference_server(), *options])
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
 OPTIONS = ("--notify-keyspace-events", "KA", "--enable-debug-command", "yes")
@@ -20,13 +20,13 @@ class Observer:
     def __init__(self, cluster: SimulatedCluster, node_number: int) -> None:
         self.cluster = cluster
         node = cluster.nodes[node_number]
-        self.client, self._subscriber, self._tracker = (RawClient(node.connect()) for _ in range(3))
+        self.client, self._subscriber, self._tracker = (Client(node.connect()) for _ in range(3))
         self._subscriber.call("SUBSCRIBE", "__keyspace@0__:k")
         self._tracker.pipeline("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX k")
 
     def begin(self, commands: list[str], sweeps: bool) -> None:
         for node in self.cluster.nodes:
-            with RawClient(node.connect()) as client:
+            with Client(node.connect()) as client:
                 assert client.call("DEBUG", "SET-ACTIVE-EXPIRE", str(int(sweeps))) == b"OK"
         self.client.pipeline("DEL k", "SADD {k}set a", *commands)
         self.after(COMMIT_SECONDS)

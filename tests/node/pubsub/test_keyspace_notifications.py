@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.commands.reference import RawConnection, Reference, split
-from tests.conftest import ServerProcess
+from tests.commands.reference import Reference, split
+from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -27,7 +28,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     reference.close()
 
 
-def events(connect: Callable[[], RawConnection], classes: str) -> list[tuple[str, list[bytes]]]:
+def events(connect: Callable[[], BytesClient], classes: str) -> list[tuple[str, list[bytes]]]:
     """Return the notifications that a subscriber to everything receives for each command."""
     listener, sender = connect(), connect()
     assert (
@@ -51,7 +52,7 @@ def events(connect: Callable[[], RawConnection], classes: str) -> list[tuple[str
 
 @pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
 def test_each_command_notifies_as_in_redis(pair: list[Path], classes: str) -> None:
-    reference, ours = [events(partial(RawConnection, path), classes) for path in pair]
+    reference, ours = [events(partial(BytesClient, path), classes) for path in pair]
     assert ours == reference
 
 

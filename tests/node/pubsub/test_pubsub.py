@@ -11,8 +11,8 @@ import redis
 import redis.asyncio
 
 from respkv.wire.run import encode_command
-from tests.commands.reference import RawConnection
-from tests.conftest import ServerProcess
+from tests.harness.client import BytesClient
+from tests.harness.process import ServerProcess
 from tests.node.test_against_redis import Sockets, sockets
 
 pytestmark = pytest.mark.system
@@ -54,9 +54,7 @@ def test_tracking_invalidations_reach_a_resp2_subscriber_as_messages(sockets: So
     received = []
     for path in sockets:
         with contextlib.ExitStack() as stack:
-            listener, reader, writer = [
-                stack.enter_context(contextlib.closing(RawConnection(path))) for _ in range(3)
-            ]
+            listener, reader, writer = [stack.enter_context(BytesClient(path)) for _ in range(3)]
             number = listener.call([b"CLIENT", b"ID"])[1:-2]
             writer.call([b"SET", b"a", b"1"])
             reader.call([b"CLIENT", b"TRACKING", b"ON", b"REDIRECT", number])

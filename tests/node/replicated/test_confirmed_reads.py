@@ -13,7 +13,7 @@ def test_a_read_waits_while_a_rebuilt_replica_replays_the_clients_write(
     group.advance(0.5)
     snapshot = list(dump_state(replica.keyspace)), replica.applied_index, replica.applied_term
     client = follower.raw_client()
-    client.socket.sendall(b"WATCH key\r\nSET key new\r\nWAIT 9 500\r\nGET key\r\n")
+    client.send_bytes(b"WATCH key\r\nSET key new\r\nWAIT 9 500\r\nGET key\r\n")
     assert client.replies(2) == [b"OK", b"OK"]  # WATCH has taken a round
     replica.lost_state = replica.wants_pause = True  # the pause stands for a long replay
     replica.state_rebuilt(load_state(snapshot[0]), *snapshot[1:])

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from respkv.semantics import SESSION_SEMANTICS
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
@@ -52,7 +52,7 @@ TRACKING: list[tuple[str, list[Any], int, int]] = [
 ]
 
 
-def invalidations(group: SimulatedReplicatedCluster, client: RawClient, *commands: Any) -> int:
+def invalidations(group: SimulatedReplicatedCluster, client: Client, *commands: Any) -> int:
     """Send commands, and count the invalidations that arrive with their replies or soon after."""
     client.send_all(*commands)
     group.advance(0.2)

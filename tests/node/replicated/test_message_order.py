@@ -6,20 +6,20 @@ from typing import Any
 
 import pytest
 
-from tests.harness.client import RawClient
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 
 PUBLISH = "redis.call('PUBLISH', 'news', ARGV[1])"
 
 
-def subscriber(node: SimulatedNode, *channels: str) -> RawClient:
+def subscriber(node: SimulatedNode, *channels: str) -> Client:
     client = node.raw_client()
     for channel in ("news", *channels):
         client.call("SUBSCRIBE", channel)
     return client
 
 
-def received(group: SimulatedReplicatedCluster, client: RawClient) -> list[bytes]:
+def received(group: SimulatedReplicatedCluster, client: Client) -> list[bytes]:
     """Return the messages that a subscriber has got after a second."""
     group.advance(1)
     client.send("PING")
@@ -30,7 +30,7 @@ def numbers(count: int) -> list[bytes]:
     return [b"%d" % number for number in range(count)]
 
 
-def publish(client: RawClient, way: int, message: bytes) -> None:
+def publish(client: Client, way: int, message: bytes) -> None:
     """Publish in one of four ways, and wait for the reply."""
     plain, script = ["PUBLISH", "news", message], ["EVAL", PUBLISH, "0", message]
     commands: list[list[Any]] = [

@@ -16,7 +16,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
 from respkv.log.wal import Wal
 from respkv.wire.run import encode_command
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -49,7 +49,7 @@ def never_ready(directory: Path) -> Iterator[ServerProcess]:
     try:
         yield server
     finally:
-        server.lose_power()
+        server.kill_group()
 
 
 def running_number(directory: Path, mark: str = IN_SERVER) -> int:

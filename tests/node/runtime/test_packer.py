@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system

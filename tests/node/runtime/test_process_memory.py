@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.conftest import ServerProcess
 from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
 

@@ -7,8 +7,8 @@ import pytest
 
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.slow_disk import slow_flag
 

@@ -9,7 +9,7 @@ import redis
 from respkv.clock import SeededRng
 from respkv.replica.snapshots.threshold import auto_log_bytes
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.log.test_wal import open_wal
 
 MIB = 1 << 20

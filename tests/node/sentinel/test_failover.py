@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.harness.text_client import InlineClient
 
 FAILOVER = "SENTINEL FAILOVER mymaster"
 
@@ -25,7 +25,7 @@ def test_any_node_moves_the_leadership_once_and_for_good(cluster) -> None:
     for number in range(1, 4):
         before, term = cluster.leader(), term_of(cluster)
         with InlineClient(cluster.followers()[0] if number % 2 else before) as client:
-            replies = client.all(FAILOVER, FAILOVER, "INCR count")
+            replies = client.pipeline(FAILOVER, FAILOVER, "INCR count")
         assert replies == [b"OK", "INPROG Failover already in progress", number]
         cluster.advance(3)  # time enough for the preferred leader to take over again
         assert cluster.leader() is not before
@@ -36,7 +36,7 @@ def test_requests_at_several_nodes_cause_one_failover(cluster) -> None:
     term = term_of(cluster)
     clients = [InlineClient(node) for node in cluster.nodes]
     for client in clients:
-        client.send(FAILOVER)
+        client.send_all(FAILOVER)
     assert b"OK" in [client.reply() for client in clients]
     cluster.advance(3)
     assert term_of(cluster) == term + 1
@@ -71,6 +71,6 @@ def test_a_user_needs_the_permission_to_run_failover(cluster) -> None:
     with InlineClient(cluster.followers()[0], login="app secret") as client:
         assert client("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")[1] == b"%d" % leader.port
         assert client(FAILOVER).startswith("NOPERM")
-        assert client.all("MULTI", FAILOVER, "EXEC")[2][0].args[0].startswith("NOPERM")
+        assert client.pipeline("MULTI", FAILOVER, "EXEC")[2][0].args[0].startswith("NOPERM")
     cluster.advance(1)
     assert term_of(cluster) == term

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 import pytest
 from redis.sentinel import Sentinel
 
-from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
+from tests.harness.client import InlineClient
 from tests.harness.errors import error_of
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
+from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import reference_server
-from tests.harness.text_client import InlineClient
 from tests.harness.wait import wait_until
 from tests.node.tls import TlsServer
 
@@ -44,10 +44,10 @@ def test_who_may_ask_and_who_may_fail_over(server: ServerProcess, port: int) -> 
     with InlineClient(server) as admin, connect(port) as client:
         assert client(FAILOVER) == PERMITTED
         admin("CONFIG SET requirepass data")
-        assert client.all("AUTH wrong", "ROLE") == [b"OK", [b"sentinel", [b"mymaster"]]]
+        assert client.pipeline("AUTH wrong", "ROLE") == [b"OK", [b"sentinel", [b"mymaster"]]]
         assert client(FAILOVER).startswith("NOAUTH")
-        assert client.all("AUTH other data", FAILOVER)[1].startswith("NOAUTH")
-        assert client.all("AUTH data", FAILOVER) == [b"OK", PERMITTED]
+        assert client.pipeline("AUTH other data", FAILOVER)[1].startswith("NOAUTH")
+        assert client.pipeline("AUTH data", FAILOVER) == [b"OK", PERMITTED]
         admin("ACL SETUSER default -failover")
         assert client(FAILOVER).startswith("NOPERM")
         logged = [(entry[3], entry[9]) for entry in admin("ACL LOG")]  # the reason and the user
@@ -62,17 +62,17 @@ def test_who_may_ask_and_who_may_fail_over(server: ServerProcess, port: int) -> 
         for line in ("PING", "SENTINEL MASTERS", "SUBSCRIBE +switch-master", "INFO", "HELLO 3"):
             assert client(line).startswith("NOAUTH")
         assert client("AUTH data").startswith("WRONGPASS")
-        assert client.all("AUTH sesame", FAILOVER) == [b"OK", PERMITTED]
+        assert client.pipeline("AUTH sesame", FAILOVER) == [b"OK", PERMITTED]
 
 
 @pytest.mark.system
 def test_browsers_and_oversized_requests_are_refused(server: ServerProcess, port: int) -> None:
     with connect(port) as client:
-        assert client.all("POST / HTTP/1.1", FAILOVER)[0] == "closed"
+        assert client.pipeline("POST / HTTP/1.1", FAILOVER)[0] == "closed"
     with connect(port) as client:
         assert "256 subscriptions" in client("SUBSCRIBE " + " ".join(map(str, range(257))))
         with contextlib.suppress(ConnectionError):
-            client.send("*1000000", *["$1\r\nx"] * 30_000)
+            client.send_all("*1000000", *["$1\r\nx"] * 30_000)
             assert "too big" in client.reply()
             assert client.reply() == "closed"
     with InlineClient(server) as admin, connect(port) as first:

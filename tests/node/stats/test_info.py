@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from respkv.node.stats.samples import PEAK_TICKS, Samples, Totals
-from tests.conftest import ServerProcess
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 

@@ -17,9 +17,9 @@ from respkv.remote.client import Refused, Unreachable
 from respkv.remote.router import Router
 from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
-from tests.conftest import ServerProcess
 from tests.feed.calls import Calls
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.migration.data import content
 from tests.migration.sources import VALKEY

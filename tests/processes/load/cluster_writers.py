@@ -24,7 +24,7 @@ from redis.exceptions import (
     TryAgainError,
 )
 
-from tests.harness.raw_client import Connection
+from tests.harness.async_client import Connection
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.workloads.append_steps import (

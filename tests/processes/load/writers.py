@@ -7,7 +7,7 @@ next read finds it.
 
 from dataclasses import dataclass, field
 
-from tests.harness.raw_client import Connection
+from tests.harness.async_client import Connection
 
 TRANSACTION_EVERY = 8  # writes
 KEYS_PER_READ = 1000

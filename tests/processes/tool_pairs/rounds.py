@@ -17,8 +17,8 @@ from signal import SIG_DFL, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGSTOP, SIGTERM, 
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import create, restore_into, succeed
-from tests.conftest import ServerProcess
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.process import Process, ServerProcess
 from tests.harness.reference_programs import unpack_reference
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.migration.sources import REDIS_7, Source
@@ -52,28 +52,23 @@ def heed_signals():
         signal(number, SIG_DFL)
 
 
-class Tool:
+class Tool(Process):
     """A tool's process. If it exits with 0, its result must have the first `owed` writes."""
 
     def __init__(self, name, words, directory, owed):
         self.name, self.directory, self.owed = name, directory, owed
         self.fault = None
         (directory / "tmp").mkdir(parents=True)
-        with (directory / "output").open("wb") as log:
-            self.process = subprocess.Popen(
-                [ServerProcess.python, "-P", "-m", "respkv", *map(str, words)],
-                stdout=log,
-                stderr=log,
-                preexec_fn=heed_signals,
-                env=os.environ | {"TMPDIR": str(directory / "tmp")},
-            )
-
-    def output(self):
-        return (self.directory / "output").read_text()
+        super().__init__(directory / "output")
+        self.spawn(
+            [ServerProcess.python, "-P", "-m", "respkv", *map(str, words)],
+            preexec_fn=heed_signals,
+            env=os.environ | {"TMPDIR": str(directory / "tmp")},
+        )
 
     def is_settled(self):
         """Return whether it has exited, or has begun to work without an end."""
-        return self.process.poll() is not None or (self.name in ENDLESS and self.output())
+        return self.process.poll() is not None or (self.name in ENDLESS and self.log_text())
 
     def __str__(self):
         fault = f" after {self.fault.name}" if self.fault else ""
@@ -162,7 +157,7 @@ class Round:
         if all(tool.name != "cut-over" for tool in self.tools):
             assert self.redis.ask(b"DEL absent") == b":0\r\n", "the source refuses writes"
         for tool in self.tools:
-            assert "Traceback" not in tool.output()
+            assert "Traceback" not in tool.log_text()
             assert tool.fault == SIGKILL or not os.listdir(tool.directory / "tmp")
             if tool.process.returncode == 0:
                 self.check_success(tool)
@@ -213,7 +208,7 @@ def rounds(directory, has_cluster=False):
                     played.check()
                 except Exception as error:
                     for tool in played.tools:
-                        error.add_note(f"seed {seed}: {tool}:\n{tool.output()}")
+                        error.add_note(f"seed {seed}: {tool}:\n{tool.log_text()}")
                     raise
                 return "; ".join(map(str, played.tools))
 
