@@ -71,8 +71,10 @@ class Leader(Ours):
     def end(self) -> None:
         """End the log with an empty entry that advances followers to the current log time."""
         keyspace = self.keyspace
-        keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms, self.semantics)
-        self.log.append(Entry(1, keyspace.index, keyspace.now_ms, b"", NOOP, self.semantics))
+        keyspace.begin_entry(1, keyspace.context.index + 1, keyspace.now_ms, self.semantics)
+        self.log.append(
+            Entry(1, keyspace.context.index, keyspace.now_ms, b"", NOOP, self.semantics)
+        )
 
 
 class RecordingSearch(Search):

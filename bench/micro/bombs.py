@@ -80,7 +80,7 @@ def fill(size: int, argv: Argv) -> Keyspace:
     """Return a keyspace with the keys that `argv` needs."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     numbers = [b"%d" % (number * 7_919 % size) for number in range(size)]
     pairs = [part for number in numbers for part in (number, b"m" + number)]
     setup_commands: list[Argv] = [

@@ -62,7 +62,7 @@ def filled() -> Keyspace:
     """Return a keyspace with KEYS keys whose values are distinct objects, as after parsing."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1_700_000_000_000)
-    keyspace.applying = True
+    keyspace.context.applying = True
     for number in range(KEYS):
         set_(keyspace, [b"SET", b"key:%012d" % number, bytes(bytearray(VALUE))])
     return keyspace

@@ -89,7 +89,7 @@ def main() -> None:
     rng = random.Random(1)
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     gc.disable()
     found = sorted_set_us(keyspace, arguments.elements, rng)
     found |= stream_us(keyspace, arguments.elements, rng)

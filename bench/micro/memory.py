@@ -47,7 +47,7 @@ def fill(kind: str, elements: int) -> Keyspace:
     """Return a keyspace with `elements` elements in values of one kind."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1_700_000_000_000)
-    keyspace.applying = True
+    keyspace.context.applying = True
     name, _, size = kind.partition(" ")
     if name in ("string", "deadline"):
         options = [b"EX", b"100"] if name == "deadline" else []

@@ -46,7 +46,7 @@ def main() -> None:
     """Time the parts of an empty script, then scripts that call commands."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.effects = DiscardedEffects()
+    keyspace.context.effects = DiscardedEffects()
     load = lookup(b"FUNCTION")
     assert load is not None
     load.handler(keyspace, [b"FUNCTION", b"LOAD", LIBRARY])
@@ -81,11 +81,11 @@ def main() -> None:
         if argv[-1] == b"list" and keyspace.lookup(b"list") is None:
             push = lookup(b"RPUSH")
             assert push is not None
-            keyspace.applying = True
+            keyspace.context.applying = True
             push.handler(keyspace, [b"RPUSH", b"list", *(b"%020d" % n for n in range(ITEMS))])
-        keyspace.applying = argv[0] == b"SET"
+        keyspace.context.applying = argv[0] == b"SET"
         show(name, command.handler, keyspace, argv)
-        keyspace.applying = False
+        keyspace.context.applying = False
 
 
 LIBRARY = b"""#!lua name=lib

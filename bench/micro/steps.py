@@ -27,7 +27,7 @@ def fill(size: int, argv: Argv) -> Keyspace:
     """Return a keyspace with the keys that `argv` needs."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     for setup in setup_commands(size, argv):
         resolve(setup).handler(keyspace, setup)
     return keyspace

@@ -10,7 +10,7 @@ EACH_COMMAND = {  # compiled with optimization
     "commands/generic/": ("once",),
     "keyspace/": (
         *("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
-        *("counters", "word_array"),
+        *("context", "counters", "local", "word_array"),
     ),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
     "keyspace/positions/": ("requests",),

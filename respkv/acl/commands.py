@@ -39,7 +39,7 @@ def upgrade_error(argv: Argv, semantics: int) -> bytes:
 
 
 def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
-    if keyspace.semantics < ACL_SEMANTICS:
+    if keyspace.context.semantics < ACL_SEMANTICS:
         raise CommandError(NEED_UPGRADE)
     if items:
         version = b"%d" % (keyspace.users.version + 1)
@@ -54,7 +54,7 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
     user = User(keyspace.users.rules.get(name, argv[2]))
     apply_rules(user, argv[3:])
     rules = user.describe()
-    if keyspace.semantics < NEWER_COMMANDS_SEMANTICS:
+    if keyspace.context.semantics < NEWER_COMMANDS_SEMANTICS:
         # The sender has checked this, but it may have learned of the upgrade before this leader.
         if name_newer_commands([keyspace.users.rules.get(name, b""), *argv[3:]]):
             raise CommandError(NAMES_NEWER_COMMAND)

@@ -115,7 +115,7 @@ def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return SetReply([])
-    reply = SetReply(set_.in_order(keyspace.limits))
+    reply = SetReply(set_.in_order(keyspace.node.limits))
     return stepped_if_large(reply, set_.payload_bytes) if isinstance(set_, Set) else reply
 
 
@@ -276,7 +276,7 @@ def _difference(sets: list[Set | None]) -> list[bytes]:
 
 def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
     """Return a set reply, sorted numerically if Redis would encode the members as an intset."""
-    if 0 < len(members) <= keyspace.limits.set_max_intset_entries and all_integers(members):
+    if 0 < len(members) <= keyspace.node.limits.set_max_intset_entries and all_integers(members):
         members.sort(key=int)
     return SetReply(members)
 
@@ -318,7 +318,7 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         popped = set_.members.items.copy()
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif left < count and keyspace.semantics >= BULK_REMOVAL_SEMANTICS:
+    elif left < count and keyspace.context.semantics >= BULK_REMOVAL_SEMANTICS:
         # Copy the smaller part, and free the old set lazily.
         remaining = sorted(pick(keyspace.rng(), len(set_), left))
         is_popped = bytearray(b"\1") * len(set_)
@@ -355,6 +355,6 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if set_ is None:
         return [b"0", []]
     options.parse(argv, 3)
-    if set_.encoding(keyspace.limits) == b"intset":
-        return options.page_reply(0, set_.in_order(keyspace.limits))
+    if set_.encoding(keyspace.node.limits) == b"intset":
+        return options.page_reply(0, set_.in_order(keyspace.node.limits))
     return options.reply(set_.members)

@@ -62,15 +62,8 @@ class CommandStats:
         self.counts_durations = False
         self.slow_seconds = SLOW_NEVER  # calls this slow are reported to `on_slow_call`
         self.on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
-        # Receives each command that a script calls; None if there is no MONITOR.
-        self.on_script_call: Callable[[int, list[bytes]], None] | None = None
-        # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
-        self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
         # Receives calls, their replies and their client; None unless large replies are logged.
         self.on_replies: Callable[[list[list[bytes]], list[Any], object], None] | None = None
-        self.users_changed: Callable[[], None] = lambda: None
-        # Receives a script's ACL denial: the user, the kind of denial and the denied object.
-        self.on_script_denied: Callable[[bytes, int, bytes], None] = lambda *_: None
         self._names = {} if names is None else dict(names)
         self._quick = frozenset(quick)
         self._by_handler: dict[Any, CommandTimes] = {}

@@ -73,8 +73,8 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
     for key in unchanged:
         if keyspace.delete(key):
             keyspace.notify(EVICTED, b"evicted", key)
-    keyspace.evicted_bytes += used_bytes - keyspace.database.used_bytes
-    keyspace.evicted += len(unchanged)
+    keyspace.local.evicted_bytes += used_bytes - keyspace.database.used_bytes
+    keyspace.local.stats.evicted += len(unchanged)
     keyspace.select(selected_db)
     return len(unchanged)
 
@@ -97,10 +97,10 @@ def _candidates(
         if len(sampled) < count:
             for key in deadlines.sample(count - len(sampled), SAMPLES_PER_BUCKET, rng):
                 sampled[key] = None
-    accesses = keyspace.accesses
+    accesses = keyspace.local.accesses
     if accesses is None or policy.endswith("random"):
         return [(0, db, key) for key in sampled]
-    now_ms = keyspace.leader_ms
+    now_ms = keyspace.context.leader_ms
     known = database.accesses
     if accesses.counts:
         return [(accesses.frequency(known, key, now_ms), db, key) for key in sampled]

@@ -55,7 +55,7 @@ def all_keys(keyspace: Keyspace) -> list[bytes]:
 
 def _existing(keyspace: Keyspace, copied: list[bytes]) -> list[bytes]:
     """Filter keys by lookups, which may remove expired ones from the database or raise."""
-    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.leader_ms)):
+    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.context.leader_ms)):
         return [key for key in copied if keyspace.contains(key)]
     return copied
 
@@ -68,8 +68,8 @@ def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> lis
     Raises:
         LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
     """
-    if keyspace.leader_ms > keyspace.now_ms and keyspace.database.may_have_expired(
-        keyspace.leader_ms
+    if keyspace.context.leader_ms > keyspace.now_ms and keyspace.database.may_have_expired(
+        keyspace.context.leader_ms
     ):
         raise LogTimeBehind
     return keyspace.database.copy_keys(start, end)

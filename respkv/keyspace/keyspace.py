@@ -4,7 +4,6 @@ Commands read it at any time, and change it only while `applying` a log entry (s
 The state is deterministic: equal logs give an equal `state_digest` on every machine.
 """
 
-from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 from zlib import crc32
@@ -17,18 +16,18 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.context import CommandContext
 from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
-from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import Deadlines, window_end_ms
-from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
+from respkv.keyspace.lazyfree import HUGE_BYTES
+from respkv.keyspace.local import LocalState, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
 from respkv.keyspace.positions.restore import RestoreState
-from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.memory_estimate import (
@@ -52,22 +51,15 @@ COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters w
 # WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
 # fields, or -1. The deadline is needed because it passes without a change to the counter.
 Watched = tuple[int, bytes, int, int]
-# A changed key; None for entire databases; or a callback to run at this point in the sequence.
-Change = bytes | None | Callable[[], None]
 # Changed values that may accumulate before their memory is re-estimated. A list under constant
 # pushes is then estimated once per thousand pushes, not after each (300 ns of 720).
 UNCOUNTED_MAX: Final = 1_000
 _crc32: Final = crc32  # compiled code would look it up for each key
 
 
-def ignore_event(db: int, event: bytes, key: bytes) -> None:
-    """Discard a keyspace event; the default until a listener is installed."""
-
-
 class Keyspace:
     """One partition's databases, with the key operations that command handlers use.
 
-    `now_ms` is log time; `leader_ms` is the leader's clock while it serves a read, else log time.
     Deadlines and all other stored times are in log time. Clients send and see Unix time, which is
     log time plus `clock_offset_ms`; the offset is 0 until a clock has been corrected.
 
@@ -77,43 +69,15 @@ class Keyspace:
     """
 
     def __init__(self, databases: int = 16) -> None:
+        # Not replicated:
+        self.context: CommandContext = CommandContext()
+        self.node: NodeEnvironment = NodeEnvironment(CommandStats())
+        self.local: LocalState = LocalState()
+        # Equal on all replicas:
         self.databases: list[Database] = [Database() for _ in range(databases)]
-        self._uncounted: dict[bytes, None] = {}
-        self.semantics: int = SEMANTICS  # version of the rules by which commands of this entry run
-        self.now_ms: int = 0
-        self.leader_ms: int = 0
+        self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
-        self.applying: bool = False
-        self.may_block: bool = False  # False in transactions and scripts: no command may block
-        self.position: int = 0
-        # Collects the changes that entries make; None while they have no consumer.
-        self.changed: list[Change] | None = None
-        # The enabled event classes, and the callback that publishes events; see `notify`.
-        self.events: int = 0
-        self.on_event: Callable[[int, bytes, bytes], None] = ignore_event
-        self.on_script_read: Callable[[], None] | None = None  # called when a script reads
-        # Publishes a script's message (True: to a shard channel). Set only while scripts run for
-        # this node's own clients.
-        self.publish: Callable[[bytes, bytes, bool], None] | None = None
-        self.in_script: bool = False  # the current command was called by a script
-        # Set during speculative execution (before the batch is logged), so that scripts may write.
-        self.effects: Effects | None = None
-        self.limits: Limits = Limits()  # node-local options, not replicated
-        self.accesses: AccessTracker | None = None  # node-local LRU/LFU tracking
-        self.command_stats: CommandStats = CommandStats()  # calls by this node's clients
-        self.hits: int = 0  # this and the next five are node-local statistics
-        self.misses: int = 0
-        self.expired: int = 0
-        self.expired_fields: int = 0
-        self.evicted: int = 0
-        self.evicted_bytes: int = 0
-        # (database, key) where reads have met something expired; the replica logs its removal.
-        self.seen_expired: dict[tuple[int, bytes], None] = {}
         self.counters: list[int] = [0] * COUNTERS
-        self._term: int = 0
-        self.index: int = 0
-        self._read_picks: int = 0
-        self._lazy_free: LazyFreeQueue = LazyFreeQueue()
         self.blocked: BlockedCalls = BlockedCalls()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
@@ -124,7 +88,7 @@ class Keyspace:
         self.requests: Requests = Requests()
         self.feed: Feed = Feed()
         self.has_feed: bool = False  # whether it is on
-        self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
+        # Cached references into the above; `_use` sets those of the selected database.
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
         )
@@ -134,13 +98,13 @@ class Keyspace:
 
     def begin_entry(self, term: int, index: int, time_ms: int, semantics: int = SEMANTICS) -> None:
         """Start applying the log entry (term, index); log time never goes back."""
-        self.semantics = semantics
+        self.context.semantics = semantics
         self.now_ms = max(self.now_ms, time_ms)
-        self.leader_ms = self.now_ms
-        self.position = 0
-        self._term = term
-        self.index = index
-        self.may_block = True
+        self.context.leader_ms = self.now_ms
+        self.context.position = 0
+        self.context.term = term
+        self.context.index = index
+        self.context.may_block = True
         if self.blocked.by_id or self.blocked.answered:
             self.blocked.begin_entry(term)
         if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
@@ -161,7 +125,7 @@ class Keyspace:
         self.database: Database = database
         self._values: dict[bytes, Value] = database.value_table
         self._deadlines: Deadlines = database.deadlines
-        self._uncounted = database.uncounted
+        self._uncounted: dict[bytes, None] = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
         # The key that changed last, and its counter: the next command often changes it too.
         self._changed_key: bytes = b""
@@ -173,10 +137,11 @@ class Keyspace:
         While applying, the seed is (term, index, position), so all replicas draw the same numbers.
         Reads are not replayed, so each read gets a fresh seed.
         """
-        if self.applying:
-            return SeededRng(seed_of(self._term, self.index, self.position))
-        self._read_picks += 1
-        return SeededRng(seed_of(self._term, self.index, -self._read_picks))
+        context = self.context
+        if context.applying:
+            return SeededRng(seed_of(context.term, context.index, context.position))
+        context.read_picks += 1
+        return SeededRng(seed_of(context.term, context.index, -context.read_picks))
 
     # --- keys of the selected database -------------------------------------------------------
 
@@ -199,14 +164,14 @@ class Keyspace:
                 and self._emptied(key, value)
             )
         ):
-            if not self.applying:
-                self.misses += 1
+            if not self.context.applying:
+                self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
             return None
-        if not self.applying:
-            self.hits += 1
-        if self.accesses is not None:
-            self.accesses.touch(self.database.accesses, key, self.leader_ms)
+        if not self.context.applying:
+            self.local.stats.hits += 1
+        if self.local.accesses is not None:
+            self.local.accesses.touch(self.database.accesses, key, self.context.leader_ms)
         return value
 
     def lookup_any_form(self, key: bytes) -> Value | None:
@@ -216,7 +181,7 @@ class Keyspace:
         """
         value = self.lookup(key)
         if isinstance(value, Packed):
-            return self.unpack(key, value) if value.warm(self.leader_ms) else value
+            return self.unpack(key, value) if value.warm(self.context.leader_ms) else value
         if isinstance(value, Container):
             value.heat = 1
         return value
@@ -236,11 +201,11 @@ class Keyspace:
 
     def peek(self, key: bytes) -> Value | None:
         """Like `lookup`, but without updating the key's LRU/LFU data."""
-        accesses, self.accesses = self.accesses, None
+        accesses, self.local.accesses = self.local.accesses, None
         try:
             return self.lookup(key)
         finally:
-            self.accesses = accesses
+            self.local.accesses = accesses
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
@@ -248,12 +213,12 @@ class Keyspace:
         if value is None or (
             (self._deadlines.count or type(value) is Hash) and self._is_gone(key, value)
         ):
-            if not self.applying:
-                self.misses += 1
+            if not self.context.applying:
+                self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
             return False
-        if not self.applying:
-            self.hits += 1
+        if not self.context.applying:
+            self.local.stats.hits += 1
         return True
 
     def set(self, key: bytes, value: Value, keeps_deadline: bool = False) -> None:
@@ -284,15 +249,15 @@ class Keyspace:
         if growth:
             self.database.used_bytes += growth
             if growth < -HUGE_BYTES and type(old) is bytes:
-                self._lazy_free.add_value(old)
+                self.local.lazy_free.add_value(old)
         if type(value) is not bytes:
             self.database.count(key, value)
         self._values[key] = value
         self._count_change(key)
-        if self.accesses is not None and (old is None or is_access):
-            self.accesses.touch(self.database.accesses, key, self.leader_ms)
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.accesses is not None and (old is None or is_access):
+            self.local.accesses.touch(self.database.accesses, key, self.context.leader_ms)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
         if self._blocked_keys:
             self.blocked.mark_ready(self.db_index, key)
 
@@ -303,16 +268,16 @@ class Keyspace:
         """
         if self.has_feed and not kind & (NEW | KEY_MISS):
             self.record_change(event, key, db)
-        if self.events & kind and self.changed is not None:
+        if self.local.events & kind and self.local.changed is not None:
             number = self.db_index if db < 0 else db
-            self.changed.append(partial(self.on_event, number, event, key))
+            self.local.changed.append(partial(self.local.on_event, number, event, key))
 
     def modified(self, key: bytes) -> None:
         """Record an in-place change to the value of `key`."""
         self._uncounted[key] = None
         self._count_change(key)
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
         if self._blocked_keys:
             self.blocked.mark_ready(self.db_index, key)
 
@@ -353,7 +318,7 @@ class Keyspace:
     def move(self, key: bytes, db: int, new_key: bytes) -> None:
         """Move an existing key and its deadline to `new_key` of `db`, replacing what is there."""
         deadline_ms = self._deadlines.get(key)
-        if self.semantics >= PROMPT_EXPIRY_SEMANTICS:
+        if self.context.semantics >= PROMPT_EXPIRY_SEMANTICS:
             self.contains_in(db, new_key)  # removes it if it has expired
         if new_key in self.databases[db].value_table:
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
@@ -372,10 +337,10 @@ class Keyspace:
         position = database.key_index.remove(key)
         if self._deadlines.count:
             self._deadlines.key_removed(key, position)
-        if not has_expired or self.semantics < WATCH_EXPIRY_SEMANTICS:
+        if not has_expired or self.context.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
         if self._blocked_keys:
             self.blocked.mark_gone(self.db_index, key)
         return value
@@ -383,7 +348,7 @@ class Keyspace:
     def _release(self, value: Value) -> None:
         """Pass a removed value to lazy free, unless it is certainly small."""
         if len(value) > HUGE_BYTES if type(value) is bytes else not isinstance(value, Packed):
-            self._lazy_free.add_value(value)
+            self.local.lazy_free.add_value(value)
 
     # --- deadlines ---------------------------------------------------------------------------
 
@@ -403,16 +368,16 @@ class Keyspace:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
         self._deadlines.set(key, deadline_ms)
         self._count_change(key)
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
 
     def persist(self, key: bytes) -> bool:
         """Remove the deadline of `key`; return whether it had one."""
         if not self._deadlines.remove(key):
             return False
         self._count_change(key)
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
         return True
 
     def next_deadline_ms(self) -> int | None:
@@ -449,7 +414,7 @@ class Keyspace:
             self._release(self._unlink(key, has_expired=True))
             self.notify(EXPIRED, b"expired", key)
             removed += 1
-        self.expired += removed
+        self.local.stats.expired += removed
         return removed
 
     def sweep_fields(self, fields_max: int) -> None:
@@ -466,10 +431,10 @@ class Keyspace:
 
     def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
         """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
-        self.expired_fields += sum([hash_.remove(field) for field in fields])
+        self.local.stats.expired_fields += sum([hash_.remove(field) for field in fields])
         self._uncounted[key] = None
-        if self.changed is not None:
-            self.changed.append(key)
+        if self.local.changed is not None:
+            self.local.changed.append(key)
         self.notify(HASH, b"hexpired", key)
 
     def _expire_first_fields(self, key: bytes, hash_: Hash, fields_max: int) -> int:
@@ -479,7 +444,7 @@ class Keyspace:
             count = min(count, fields_max)
             self.expire_fields(key, hash_, hash_.ensure_deadlines().first_fields(count))
         else:
-            self.expired_fields += count
+            self.local.stats.expired_fields += count
             self._release(self._unlink(key, has_expired=True))
             self.notify(HASH, b"hexpired", key)
             self.notify(GENERIC, b"del", key)
@@ -488,7 +453,9 @@ class Keyspace:
     def _expires_before_write(self, key: bytes, old: Value) -> bool:
         """Remove a value that is about to be replaced, if it has expired; return whether so."""
         return (
-            self.applying and self.semantics >= PROMPT_EXPIRY_SEMANTICS and self._is_gone(key, old)
+            self.context.applying
+            and self.context.semantics >= PROMPT_EXPIRY_SEMANTICS
+            and self._is_gone(key, old)
         )
 
     def _is_gone(self, key: bytes, value: Value) -> bool:
@@ -498,11 +465,13 @@ class Keyspace:
 
     def _emptied(self, key: bytes, hash_: Hash) -> bool:
         """Like `_expired`, for the fields of a hash: return whether all of them have expired."""
-        count = hash_.count_expired(max(self.now_ms, 0 if self.applying else self.leader_ms))
-        if not count or (self.applying and self.imports.is_open()):
+        count = hash_.count_expired(
+            max(self.now_ms, 0 if self.context.applying else self.context.leader_ms)
+        )
+        if not count or (self.context.applying and self.imports.is_open()):
             return False
         is_empty = count == len(hash_)
-        if not self.applying:
+        if not self.context.applying:
             self._note_expired(key)
             if count > hash_.count_expired(self.now_ms):
                 raise LogTimeBehind
@@ -511,25 +480,25 @@ class Keyspace:
         return is_empty
 
     def _note_expired(self, key: bytes) -> None:
-        if len(self.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.is_open():
-            self.seen_expired[self.db_index, key] = None
+        if len(self.local.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.is_open():
+            self.local.seen_expired[self.db_index, key] = None
 
     def _expired(self, key: bytes) -> bool:
-        latest_ms = self.leader_ms if self.leader_ms > self.now_ms else self.now_ms
+        latest_ms = self.context.leader_ms if self.context.leader_ms > self.now_ms else self.now_ms
         deadline_ms = self._deadlines.if_due(key, latest_ms)
         if deadline_ms < 0:
             return False
         if deadline_ms < self.now_ms:
-            if self.applying:
+            if self.context.applying:
                 if self.imports.is_open():
                     return False
                 self._release(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
-                self.expired += 1
+                self.local.stats.expired += 1
             else:
                 self._note_expired(key)
             return True
-        if deadline_ms < self.leader_ms and not self.applying:
+        if deadline_ms < self.context.leader_ms and not self.context.applying:
             self._note_expired(key)
             raise LogTimeBehind
         return False
@@ -547,14 +516,14 @@ class Keyspace:
         self.restore.note_flush()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
             self.imports, self.watches_writes = Imports(), False
-        if self.changed is not None:
-            self.changed.append(None)
+        if self.local.changed is not None:
+            self.local.changed.append(None)
         if removed:
             if self.has_feed:
                 self._append_event(db, FLUSHED, b"")
             self._count_keys_of(db)
             self.databases[db] = Database()
-            self._lazy_free.add_database(database)
+            self.local.lazy_free.add_database(database)
             if self._blocked_keys:
                 self.blocked.mark_database(db)
             self.select(self.db_index)
@@ -575,8 +544,8 @@ class Keyspace:
     def swap(self, first_db: int, second_db: int) -> None:
         """Exchange the contents of two databases."""
         databases = self.databases
-        if self.changed is not None:
-            self.changed.append(None)
+        if self.local.changed is not None:
+            self.local.changed.append(None)
         if self.has_feed:
             self._append_event(first_db, SWAPPED, b"")
             self._append_event(second_db, SWAPPED, b"")
@@ -591,32 +560,28 @@ class Keyspace:
 
     def drop(self, container: Container) -> None:
         """Queue a container that was detached from a value for lazy freeing."""
-        self._lazy_free.add_value(container)
+        self.local.lazy_free.add_value(container)
+
+    def attach(self, node: NodeEnvironment) -> None:
+        """Use a node's options, statistics and hooks from now on."""
+        self.node = node
+        self.track_accesses(node.eviction_tracker)
 
     def inherit_from(self, replaced: "Keyspace") -> None:
-        """Inherit the node-local options and statistics of the keyspace that this one replaces.
+        """Take over the node-local state of the keyspace that this one replaces.
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
-        self.limits = replaced.limits
-        self.command_stats = replaced.command_stats
-        self.events, self.on_event = replaced.events, replaced.on_event
-        self.track_accesses(replaced.accesses)
-        self.hits, self.misses = replaced.hits, replaced.misses
-        self.expired, self.evicted = replaced.expired, replaced.evicted
-        self.expired_fields, self.evicted_bytes = replaced.expired_fields, replaced.evicted_bytes
-        self._lazy_free = replaced._lazy_free
+        self.node = replaced.node
+        self.local, replaced.local = replaced.local, LocalState()
+        self.track_accesses(self.local.accesses)
+        self.local.seen_expired.clear()
         for database in replaced.databases:
-            self._lazy_free.add_database(database)
-
-    @property
-    def lazy_free(self) -> LazyFreeQueue:
-        """The dropped values that are not freed yet."""
-        return self._lazy_free
+            self.local.lazy_free.add_database(database)
 
     def free_some(self, items: int) -> bool:
         """Free about `items` keys or elements of dropped containers; return whether any remain."""
-        return self._lazy_free.free_some(items)
+        return self.local.lazy_free.free_some(items)
 
     # --- node-local memory accounting and LRU/LFU --------------------------------------------
 
@@ -636,33 +601,35 @@ class Keyspace:
 
     def track_accesses(self, accesses: AccessTracker | None) -> None:
         """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
-        self.accesses = accesses
+        self.local.accesses = accesses
         for database in self.databases:
             database.accesses = {}
 
     def idle_ms(self, key: bytes) -> int:
         """Return the idle time of `key`; the first call starts LRU tracking."""
-        return self._tracker().idle_ms(self.database.accesses, key, self.leader_ms)
+        return self._tracker().idle_ms(self.database.accesses, key, self.context.leader_ms)
 
     def set_idle(self, key: bytes, idle_ms: int) -> None:
         """Set the idle time of `key`, and start LRU tracking for all keys."""
-        self._tracker().set_idle(self.database.accesses, key, idle_ms, self.leader_ms)
+        self._tracker().set_idle(self.database.accesses, key, idle_ms, self.context.leader_ms)
 
     def set_frequency(self, key: bytes, counter: int) -> None:
         """Set the LFU counter of `key`; ignored without an LFU policy."""
-        if self.accesses is not None:
-            self.accesses.set_frequency(self.database.accesses, key, counter, self.leader_ms)
+        if self.local.accesses is not None:
+            self.local.accesses.set_frequency(
+                self.database.accesses, key, counter, self.context.leader_ms
+            )
 
     def _tracker(self) -> AccessTracker:
-        if self.accesses is None:
-            self.accesses = AccessTracker(False, 0, 0, self.leader_ms)
-        return self.accesses
+        if self.local.accesses is None:
+            self.local.accesses = AccessTracker(False, 0, 0, self.context.leader_ms)
+        return self.local.accesses
 
     def frequency(self, key: bytes) -> int:
         """Return the LFU counter of `key`; -1 without an LFU policy."""
-        if self.accesses is None or not self.accesses.counts:
+        if self.local.accesses is None or not self.local.accesses.counts:
             return -1
-        return self.accesses.frequency(self.database.accesses, key, self.leader_ms)
+        return self.local.accesses.frequency(self.database.accesses, key, self.context.leader_ms)
 
     # --- the change feed ---------------------------------------------------------------------
 
@@ -677,8 +644,8 @@ class Keyspace:
 
     def _append_event(self, db: int, event: bytes, key: bytes) -> None:
         self.feed.append(self.to_unix_ms(self.now_ms), db, event, key)
-        if self.changed is not None:  # a client may have cached a read of the feed
-            self.changed.append(self.feed.name)
+        if self.local.changed is not None:  # a client may have cached a read of the feed
+            self.local.changed.append(self.feed.name)
         if self._blocked_keys:
             self.wake_readers(self.feed.name)
 
@@ -690,10 +657,12 @@ class Keyspace:
         `argv` runs later, when a key is ready; it may differ from what the client sent (XREAD's
         `$`). A `bound` command also runs again when one of its keys is deleted.
         """
-        if not (self.applying and self.may_block):
+        if not (self.context.applying and self.context.may_block):
             return False
-        call = BlockedCall(self.index, self.position, self.db_index, keys, argv, bound)
-        self.blocked.add(self._term, call)
+        call = BlockedCall(
+            self.context.index, self.context.position, self.db_index, keys, argv, bound
+        )
+        self.blocked.add(self.context.term, call)
         if self.has_feed:
             self.feed.note_blocked(self.db_index, keys)
         return True
@@ -712,7 +681,7 @@ class Keyspace:
     def watched(self, db: int, key: bytes) -> Watched:
         """Return the WATCH state of a key, for a later `has_changed`."""
         deadline_ms = -1  # under semantics 3 only the removal counts as a change
-        if self.semantics >= WATCH_EXPIRY_SEMANTICS:
+        if self.context.semantics >= WATCH_EXPIRY_SEMANTICS:
             deadline_ms = self.databases[db].next_expiry_ms(key, self.now_ms)
         return db, key, self.counter(db, key), deadline_ms
 
@@ -744,11 +713,11 @@ class Keyspace:
     def _count_keys_of(self, *dbs: int) -> None:
         """Bump the counters of all keys of these databases, under each of the database numbers."""
         count = sum([self.databases[db].size() for db in dbs])
-        if self.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
+        if self.context.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
             self.counters = [counter + 1 for counter in self.counters]
             return
         for db in dbs:
             keys = self.databases[db].copy_keys()
-            if self.semantics >= WATCH_EXPIRY_SEMANTICS:
+            if self.context.semantics >= WATCH_EXPIRY_SEMANTICS:
                 keys = self.databases[db].unexpired(keys, self.now_ms)
             count_keys(self.counters, keys, dbs)

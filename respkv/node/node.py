@@ -18,9 +18,8 @@ from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function, Libraries
 from respkv.keyspace.command_stats import CommandStats
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change, KeyStats, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
-from respkv.keyspace.types.encoding_limits import Limits
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
 from respkv.node.backup.service import BackupService
@@ -113,8 +112,6 @@ class Node:
         self.process = process
         self.runtime = runtime
         self.cluster_time = ClusterTime(runtime)
-        self.limits = Limits()  # shared by all keyspaces, including those opened later
-        self.accesses: AccessTracker | None = None  # LRU or LFU state, shared by all keyspaces
         self._access_settings = ("", 0, 0)
         self.sweeps = True
         self.started = self.turn_time = runtime.now_ms() / 1000
@@ -153,6 +150,7 @@ class Node:
         self.command_stats = CommandStats(
             names_by_handler() | self.scripts.handlers, clock, fast_handlers()
         )
+        self.environment = NodeEnvironment(self.command_stats)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
@@ -184,16 +182,15 @@ class Node:
             config, self.replicas, process.persist_settings, self._settings_changed
         )
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
-        self.command_stats.on_script_denied = self.users.log_script_denial
+        self.environment.on_script_denied = self.users.log_script_denial
         self.script_calls = ScriptCalls(self)
-        self.command_stats.run_on_node = self.script_calls.run
-        self.command_stats.users_changed = self.users.changed
+        self.environment.run_on_node = self.script_calls.run
+        self.environment.users_changed = self.users.changed
         self.keyless_scripts = KeylessScripts(
             loop,
             runtime,
             self.cluster_time,
-            self.limits,
-            self.command_stats,
+            self.environment,
             self._answer,
             self.libraries,
             lambda: self.users.rules,
@@ -298,7 +295,7 @@ class Node:
             self.users.close_stale_logins()
 
     def _monitors_changed(self) -> None:
-        self.command_stats.on_script_call = (
+        self.environment.on_script_call = (
             self.monitors.report_script_call if self.monitors else None
         )
         self.update_guard()
@@ -429,7 +426,7 @@ class Node:
         self.large_request_bytes: int = larger if larger >= 0 else 1 << 60
         if self.notifications.configure(config["notify-keyspace-events"]):
             self.tracking.update_watching()
-        self.limits.configure(config.__getitem__)
+        self.environment.configure(config.__getitem__)
         self.tracking.evict_surplus()
         self._apply_memory_config()
         for replica in self.replicas():
@@ -450,11 +447,12 @@ class Node:
         settings = (kind, config["lfu-log-factor"], config["lfu-decay-time"])
         if settings != self._access_settings:
             self._access_settings = settings
-            self.accesses = None
+            tracker = None
             if kind in ("lru", "lfu"):
-                self.accesses = AccessTracker(kind == "lfu", *settings[1:], self.runtime.now_ms())
+                tracker = AccessTracker(kind == "lfu", *settings[1:], self.runtime.now_ms())
+            self.environment.eviction_tracker = tracker
             for replica in self.replicas():
-                replica.keyspace.track_accesses(self.accesses)
+                replica.keyspace.track_accesses(tracker)
         self.memory.limit(limit, policy, config["maxmemory-samples"])
         self.runtime.check_memory = self.memory.end_turn if limit else None
 
@@ -463,9 +461,7 @@ class Node:
         replica.sweeps = self.sweeps
         replica.log_clock.cluster_time = self.cluster_time
         self._configure(replica)
-        replica.keyspace.limits = self.limits
-        replica.keyspace.command_stats = self.command_stats
-        replica.keyspace.track_accesses(self.accesses)
+        replica.keyspace.attach(self.environment)
 
     def is_ahead(self) -> bool:
         """Return whether a local keyspace holds uncommitted writes of a speculative execution."""
@@ -550,9 +546,7 @@ class Node:
         self.socket_reads = self.socket_writes = 0
         self.input_limit_closes = self.output_limit_closes = 0
         for replica in self.replicas():
-            keyspace = replica.keyspace
-            keyspace.hits = keyspace.misses = keyspace.expired = keyspace.evicted = 0
-            keyspace.expired_fields = 0
+            replica.keyspace.local.stats = KeyStats()
         self.connections_received = 0
         self.input_bytes = 0
         self.output_bytes = 0

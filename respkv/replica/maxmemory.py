@@ -194,7 +194,7 @@ class MemoryGuard:
         for replica in replicas:
             if not replica.serving:
                 leader = replica.raft.leader_id
-                evicted[leader] = evicted.get(leader, 0) + replica.keyspace.evicted_bytes
+                evicted[leader] = evicted.get(leader, 0) + replica.keyspace.local.evicted_bytes
             elif replica.is_evicting:
                 total += self._evicting_bytes.get(replica.partition, 0)
         for leader, evicted_bytes in evicted.items():

@@ -187,7 +187,7 @@ class Replica(WritePath):
         self.resolve_unproposed()
 
     def _log_expiry(self) -> None:
-        if self.keyspace.seen_expired:
+        if self.keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
         if self.forwards_writes and self.leading_term:
             self._expirer.announce(self)
@@ -541,13 +541,13 @@ class Replica(WritePath):
             has_rest = batch.results.has_rest
         if batch is not None and not has_rest:
             self.proposals.mark_done(batch)
-            self.keyspace.command_stats.record_wait(
+            self.keyspace.node.command_stats.record_wait(
                 "write", count_commands(batch.items), batch.since
             )
             if batch.serial == self._expirer.sweep_serial:
                 self.sweep(is_continued=True)
         self.resolve_unproposed()
-        return self.keyspace.position + 1
+        return self.keyspace.context.position + 1
 
     def _match_own_batch(self, entry: Entry) -> Batch | None:
         """Return this node's batch behind an entry, if any: it is the head of the queue."""
@@ -758,9 +758,9 @@ class Replica(WritePath):
         return self.applied_index - 1 if self.is_diverged else self.applied_index
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
-        if self.keyspace.changed is not None:
-            keyspace.changed = [None]  # None: any key may have changed
         keyspace.inherit_from(self.keyspace)
+        if keyspace.local.changed is not None:
+            keyspace.local.changed = [None]  # None: any key may have changed
         self.keyspace = keyspace
         self.keyspaces_replaced += 1
         self.notify_changes(None)
@@ -782,6 +782,5 @@ class Replica(WritePath):
         keyspace = load_state(list(dump_state(old)))
         if state_digest(keyspace) != state_digest(old):
             raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")
-        keyspace.changed = old.changed
         keyspace.inherit_from(old)
         self.keyspace = keyspace

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from respkv.clock import Clock, Rng
 from respkv.consensus.messages import Message
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change
 from respkv.replica.client import Client
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
@@ -19,7 +19,7 @@ class Notifier(Protocol):
     """Delivers key changes and script-published messages to this node's clients."""
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        """Report the keys that a command changed; called only while `Keyspace.changed` is set."""
+        """Report the keys that a command changed; called only while `LocalState.changed` is set."""
         ...
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:

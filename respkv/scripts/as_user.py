@@ -15,11 +15,11 @@ class AsUser:
         self.handler = handler
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
-        keyspace.user = self.name
+        keyspace.context.user = self.name
         try:
             return self.handler(keyspace, argv)
         finally:
-            keyspace.user = b""
+            keyspace.context.user = b""
 
 
 def permissions_in(keyspace: Keyspace, name: bytes) -> User | None:

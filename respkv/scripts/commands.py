@@ -1,6 +1,6 @@
 """EVAL, EVALSHA and their _RO variants. SCRIPT is in `respkv.node`, which owns the script cache.
 
-Only the leader runs a script, and the log holds the commands it called; see `keyspace/effects.py`.
+Only the leader runs a script, and the log holds the commands it called; see `keyspace/context.py`.
 """
 
 from respkv.commands.key_specs import KeySpec
@@ -30,7 +30,9 @@ def _evaluate_legacy(keyspace: Keyspace, argv: Argv, read_only: bool, mode: int 
 
 
 def _evaluate(keyspace: Keyspace, argv: Argv, read_only: bool) -> Reply:
-    if keyspace.effects is None and keyspace.applying:  # a legacy entry that holds the script
+    if (
+        keyspace.context.effects is None and keyspace.context.applying
+    ):  # a legacy entry that holds the script
         return _evaluate_legacy(keyspace, argv, read_only)
     count = count_of_keys(argv)
     return call(keyspace, engine().script(argv[1]), count, argv, read_only)

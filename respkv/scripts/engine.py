@@ -72,11 +72,15 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, applying, may_block = keyspace.db_index, keyspace.applying, keyspace.may_block
-        keyspace.applying = keyspace.may_block = False
-        keyspace.in_script = True
+        db, applying, may_block = (
+            keyspace.db_index,
+            keyspace.context.applying,
+            keyspace.context.may_block,
+        )
+        keyspace.context.applying = keyspace.context.may_block = False
+        keyspace.context.in_script = True
         state = self._idle.pop() if self._idle else self._acquire_state()
-        preemption.begin(program, argv, keyspace.command_stats.clock())
+        preemption.begin(program, argv, keyspace.node.command_stats.clock())
         reply: Reply
         try:
             result = state.run(program, keyspace, caller, count, argv)
@@ -92,9 +96,9 @@ class Engine:
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
         finally:
-            keyspace.may_block = may_block
-            keyspace.in_script = False
-            keyspace.applying = applying
+            keyspace.context.may_block = may_block
+            keyspace.context.in_script = False
+            keyspace.context.applying = applying
             if keyspace.db_index != db:
                 keyspace.select(db)
         if state.has_grown or state.is_broken or self._grown:

@@ -34,14 +34,14 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
     flags = program.flags
     if read_only and not flags & (COMPATIBLE | NO_WRITES):
         raise CommandError(b"ERR Can not execute a script with write flag using *_ro command.")
-    effects = keyspace.effects
+    effects = keyspace.context.effects
     refuses_growth = (
         effects is not None and effects.refuses_growth and not flags & (ALLOW_OOM | NO_WRITES)
     )
     if refuses_growth and not flags & COMPATIBLE:
         raise CommandError(OUT_OF_MEMORY)
     slot = None
-    if keyspace.limits.in_cluster:
+    if keyspace.node.in_cluster:
         if flags & NO_CLUSTER:
             raise CommandError(b"ERR Can not run script on cluster, 'no-cluster' flag is set.")
         slot = slot_of(argv[3]) if count else -1

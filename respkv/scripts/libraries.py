@@ -28,10 +28,10 @@ def change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> None:
     Raises:
         CommandError: other nodes may not support functions, or the libraries would be too large.
     """
-    if keyspace.semantics < FUNCTIONS_SEMANTICS:
+    if keyspace.context.semantics < FUNCTIONS_SEMANTICS:
         raise CommandError(NEED_UPGRADE)
     size = sum(map(len, items)) + (keyspace.libraries.bytes if action == PUT else 0)
-    if keyspace.limits.in_cluster and size > CLUSTER_BYTES_MAX:
+    if keyspace.node.in_cluster and size > CLUSTER_BYTES_MAX:
         raise CommandError(b"ERR function libraries are limited to 32 MiB in total in a cluster")
     version = b"%d" % (keyspace.libraries.version + 1)
     run_logged(keyspace, [b"RESPKV.LIBRARIES", version, action, *items])

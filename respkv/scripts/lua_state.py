@@ -166,11 +166,11 @@ class LuaState:
             )
         self._reserve_cache(len(source))
         self._keyspace = keyspace
-        self._is_inline_read = keyspace.effects is None
+        self._is_inline_read = keyspace.context.effects is None
         self._checkpoints = 0
         self._registered = []
         self._loaded = code
-        self._load_until = keyspace.command_stats.clock() + LOAD_SECONDS_MAX
+        self._load_until = keyspace.node.command_stats.clock() + LOAD_SECONDS_MAX
         try:
             problem = self._guarded(self._load_library, [source[source.index(b"\n") :]])
         finally:
@@ -210,7 +210,7 @@ class LuaState:
             function = self._find(program, keyspace)
         self._keyspace = keyspace
         self._caller = caller
-        self._is_inline_read = keyspace.effects is None
+        self._is_inline_read = keyspace.context.effects is None
         self._checkpoints = 0
         self.resp = 2
         arguments: list[Any] = argv[1:]
@@ -350,7 +350,7 @@ class LuaState:
         """Yield if the time slice is used up; return whether the script must abort."""
         if self._must_abort or not self._is_running:
             return self._must_abort
-        if self._loaded and self._keyspace.command_stats.clock() > self._load_until:
+        if self._loaded and self._keyspace.node.command_stats.clock() > self._load_until:
             self._must_abort = True
             return True
         if self._is_inline_read:
@@ -361,7 +361,7 @@ class LuaState:
             self._must_abort = True
             return True
         keyspace = self._keyspace
-        db, applying = keyspace.db_index, keyspace.applying
+        db, applying = keyspace.db_index, keyspace.context.applying
         try:
             self._must_abort = preemption.checkpoint()
         except BaseException as error:
@@ -369,7 +369,7 @@ class LuaState:
             self._must_abort = True
         if keyspace.db_index != db:
             keyspace.select(db)
-        keyspace.applying = applying
+        keyspace.context.applying = applying
         return self._must_abort
 
     def _register(

@@ -107,17 +107,17 @@ class Caller:
         self, keyspace: Keyspace, read_only: bool, refuses_growth: bool, slot: int | None
     ) -> None:
         self._keyspace = keyspace
-        self._effects = keyspace.effects
+        self._effects = keyspace.context.effects
         self._slot = slot
         self._read_only = read_only
         self._refuses_growth = refuses_growth
         self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
         self._wrote = False
-        self._on_read = keyspace.on_script_read
-        self._on_call = keyspace.command_stats.on_script_call
-        self._user = keyspace.user
+        self._on_read = keyspace.context.on_script_read
+        self._on_call = keyspace.node.on_script_call
+        self._user = keyspace.context.user
         self._permissions = permissions_in(keyspace, self._user)
-        if self._permissions is not None or keyspace.limits.refuses_huge:
+        if self._permissions is not None or keyspace.node.refuses_huge:
             self._checked = -1  # every command takes the checked path
 
     def call(self, argv: Argv) -> Reply:
@@ -141,7 +141,7 @@ class Caller:
             self._check_slot(command, argv)
         if self._on_read is not None and command.flags & READONLY:
             self._on_read()
-        self._keyspace.command_stats.call(command.display_name)
+        self._keyspace.node.command_stats.call(command.display_name)
         if command.flags & WRITE:
             return self._write(command, argv)
         return command.handler(self._keyspace, argv)
@@ -161,14 +161,14 @@ class Caller:
         if local is not None:
             if command.keys[0] and self._slot is not None:
                 self._check_slot(command, argv)
-            keyspace.command_stats.call(command.display_name)
+            keyspace.node.command_stats.call(command.display_name)
             return local(keyspace, argv)
         if flags & CONNECTION:
-            run_on_node = keyspace.command_stats.run_on_node
+            run_on_node = keyspace.node.run_on_node
             if run_on_node is None:
                 raise CommandError(NOT_ALLOWED)
             answer = run_on_node(command, keyspace, argv)
-            keyspace.command_stats.call(command.display_name)
+            keyspace.node.command_stats.call(command.display_name)
             return answer
         if flags & BLOCKING and _has_block_option(argv):
             message = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
@@ -179,7 +179,7 @@ class Caller:
             raise CommandError(READ_ONLY)
         if self._refuses_growth and flags & DENYOOM and not self._wrote:
             raise CommandError(OUT_OF_MEMORY)
-        refuses_huge = keyspace.limits.refuses_huge
+        refuses_huge = keyspace.node.refuses_huge
         if (
             refuses_huge
             and estimate_elements(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS
@@ -189,7 +189,7 @@ class Caller:
             _plain[argv[0]] = command
         if self._on_read is not None and flags & READONLY:
             self._on_read()
-        self._keyspace.command_stats.call(command.display_name)
+        self._keyspace.node.command_stats.call(command.display_name)
         if is_logged(command, argv):
             if not flags & HOST_DEPENDENT:
                 return self._write(command, argv)
@@ -200,7 +200,7 @@ class Caller:
         return reply
 
     def _check_semantics(self, command: Command, argv: Argv) -> None:
-        if command.needs_upgrade(len(argv), self._keyspace.limits.semantics):
+        if command.needs_upgrade(len(argv), self._keyspace.node.semantics):
             raise NeedsUpgrade
 
     def _check_permissions(self, user: User, command: Command, argv: Argv) -> None:
@@ -208,7 +208,7 @@ class Caller:
             return
         refusal = user.denial(command, argv)
         if refusal is not None:
-            self._keyspace.command_stats.on_script_denied(self._user, refusal.kind, refusal.target)
+            self._keyspace.node.on_script_denied(self._user, refusal.kind, refusal.target)
             raise CommandError(REFUSED[refusal.kind])
         sort_error = sort_denial(user, command, argv)
         if sort_error:
@@ -222,7 +222,7 @@ class Caller:
         """Count a call that has failed, or was refused."""
         with suppress(CommandError):
             command = find(argv)
-            self._keyspace.command_stats.fail(command.handler, argv)
+            self._keyspace.node.command_stats.fail(command.handler, argv)
 
     def _write(self, command: Command, argv: Argv) -> Reply:
         """Log a write command, and run it at its own position in the entry, as replicas will."""
@@ -233,12 +233,12 @@ class Caller:
             raise refused
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
-        keyspace.applying = True
+        keyspace.context.applying = True
         try:
             return command.handler(keyspace, argv)
         finally:
-            keyspace.applying = False
-            keyspace.position += 1
+            keyspace.context.applying = False
+            keyspace.context.position += 1
 
     def _check_slot(self, command: Command, argv: Argv) -> None:
         try:
@@ -260,7 +260,7 @@ def _echo(_: Keyspace, argv: Argv) -> Reply:
 
 
 def _time(keyspace: Keyspace, _: Argv) -> Reply:
-    now_ms = keyspace.to_unix_ms(keyspace.leader_ms)
+    now_ms = keyspace.to_unix_ms(keyspace.context.leader_ms)
     return [b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)]
 
 
@@ -274,9 +274,9 @@ def _select(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
     command = find(argv)
-    if keyspace.publish is not None:
-        keyspace.publish(argv[1], argv[2], command.name == b"SPUBLISH")
-    count_receivers = keyspace.command_stats.run_on_node
+    if keyspace.context.publish is not None:
+        keyspace.context.publish(argv[1], argv[2], command.name == b"SPUBLISH")
+    count_receivers = keyspace.node.run_on_node
     return 0 if count_receivers is None else count_receivers(command, keyspace, argv)
 
 

@@ -14,7 +14,6 @@ from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.keyspace.types.encoding_limits import Limits
 from respkv.replica.apply.replay import apply_entry
 from respkv.scripts.preemption import Run
 from respkv.semantics import SEMANTICS
@@ -137,7 +136,9 @@ class EffectRecorder:
         """Record a command, preceded by a SELECT if the database has changed."""
         if db != self._db:
             self.commands.append([b"SELECT", b"%d" % db])
-            self._keyspace.position += 1  # the SELECT occupies a position on the follower too
+            self._keyspace.context.position += (
+                1  # the SELECT occupies a position on the follower too
+            )
             self._db = db
         self.commands.append(argv)
 
@@ -175,18 +176,20 @@ class Ours:
         self._begin()
         if command.flags & SPECULATIVE:
             return encode(self._run_script(command, argv), resp)
-        keyspace.applying = bool(command.flags & WRITE)
-        keyspace.may_block = False  # there is no client to block
+        keyspace.context.applying = bool(command.flags & WRITE)
+        keyspace.context.may_block = False  # there is no client to block
         before = state_digest(keyspace) if self._proves and keyspace.size() < 100 else b""
-        expired = keyspace.expired
+        expired = keyspace.local.stats.expired
         try:
             reply = command.handler(keyspace, argv)
         except CommandError as error:
-            if before and keyspace.expired == expired:  # looking up an expired key removes it
+            if (
+                before and keyspace.local.stats.expired == expired
+            ):  # looking up an expired key removes it
                 assert state_digest(keyspace) == before, f"{argv} failed and changed the keyspace"
             reply = error
         assert keyspace.db_index == self._db, f"{argv} left another database selected"
-        keyspace.applying = False
+        keyspace.context.applying = False
         if command.flags & WRITE:
             self._replicate(argv)
         return encode(reply, resp)
@@ -214,20 +217,20 @@ class Ours:
     def _run_script(self, command: Command, argv: Argv) -> Reply:
         """Run a script as a leader does: once, replicating its effects to the follower."""
         keyspace = self.keyspace
-        keyspace.applying = keyspace.may_block = False
+        keyspace.context.applying = keyspace.context.may_block = False
         effects = EffectRecorder(keyspace, self._db)
         try:
             if command.flags & READONLY:
                 with contextlib.suppress(ScriptTooSlow):
                     return command.handler(keyspace, argv)
-            keyspace.effects = effects
+            keyspace.context.effects = effects
             return command.handler(keyspace, argv)
         except CommandError as error:
             return error
         finally:
-            keyspace.effects = None
+            keyspace.context.effects = None
             assert keyspace.db_index == self._db, f"{argv} left another database selected"
-            assert not keyspace.applying
+            assert not keyspace.context.applying
             if effects.commands:
                 self._replicate(*effects.commands)
 
@@ -237,7 +240,9 @@ class Ours:
         lines = [[b"MULTI"], [b"SELECT", b"%d" % self._db], *commands, [b"EXEC"]]
         payload = b"".join(map(encode_command, lines))
         now_ms = self.keyspace.now_ms
-        self.follow(Entry(1, self._index, now_ms, payload, semantics=self.keyspace.semantics))
+        self.follow(
+            Entry(1, self._index, now_ms, payload, semantics=self.keyspace.context.semantics)
+        )
 
     def follow(self, entry: Entry) -> None:
         """Apply an entry on the follower."""
@@ -251,14 +256,13 @@ class Ours:
         self._index += 1
         now_ms = self._now_ms or int(time.time() * 1000)
         self.keyspace.begin_entry(1, self._index, now_ms, self.semantics)
-        self.keyspace.limits.semantics = self.semantics
-        self.keyspace.position = 1  # as on the follower, whose entry begins with a SELECT
+        self.keyspace.node.semantics = self.semantics
+        self.keyspace.context.position = 1  # as on the follower, whose entry begins with a SELECT
         self.keyspace.select(self._db)
 
 
 def _with_other_options(keyspace: Keyspace) -> Keyspace:
-    keyspace.limits = Limits()
-    keyspace.limits.configure(lambda _: 0)
+    keyspace.node.configure(lambda _: 0)
     keyspace.track_accesses(AccessTracker(counts=True, log_factor=0, decay_minutes=0, since_ms=0))
     return keyspace
 

@@ -21,7 +21,7 @@ REFUSED = {
 @pytest.mark.parametrize("line", REFUSED)
 def test_a_cluster_has_one_database(line: str) -> None:
     keyspace = Keyspace(databases=1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     keyspace.set(b"k", b"v")
     argv = line.encode().split()
     with pytest.raises(CommandError) as refused:
@@ -31,7 +31,7 @@ def test_a_cluster_has_one_database(line: str) -> None:
 
 def test_copy_to_database_0_works_in_a_cluster() -> None:
     keyspace = Keyspace(databases=1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     keyspace.set(b"k", b"v")
     argv = [b"COPY", b"k", b"{k}2", b"DB", b"0"]
     assert resolve(argv).handler(keyspace, argv) == 1

@@ -43,11 +43,14 @@ class MirroredKeyspace:
                 if isinstance(value, Packed):
                     unpack(database, key, value)
         for keyspace in (self.keyspace, self._unpacked):
-            keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms + elapsed_ms)
-            keyspace.applying, keyspace.effects = True, EntryEffects(keyspace, 1 << 20, False)
+            keyspace.begin_entry(1, keyspace.context.index + 1, keyspace.now_ms + elapsed_ms)
+            keyspace.context.applying, keyspace.context.effects = (
+                True,
+                EntryEffects(keyspace, 1 << 20, False),
+            )
             with suppress(CommandError):
                 resolve_logged(argv).handler(keyspace, argv)
-            keyspace.applying = True
+            keyspace.context.applying = True
             serve_ready(keyspace)
         assert self.keyspace.feed.dump() == self._unpacked.feed.dump(), argv
 

@@ -45,7 +45,7 @@ def mixed_keyspace(seed: int) -> Keyspace:
 @pytest.mark.parametrize("seed", range(3))
 def test_long_and_shared_strings_do_not_change_the_digest(seed: int, semantics: int) -> None:
     keyspace = mixed_keyspace(seed)
-    keyspace.semantics = semantics
+    keyspace.context.semantics = semantics
     digest = DumpDigest(keyspace)
     for chunk in dump_state(keyspace):
         digest.add(chunk)

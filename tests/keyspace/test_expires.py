@@ -20,7 +20,7 @@ def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(expires, "DUE_MAX", due_max)
     rng = Random(due_max)
     keyspace = Keyspace()
-    keyspace.applying = True
+    keyspace.context.applying = True
     present = {b"%d" % number for number in range(IN_DICT + 1_500)}
     names = sorted(present)
     for key in names:

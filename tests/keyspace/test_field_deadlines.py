@@ -21,7 +21,7 @@ Model = dict[bytes, dict[bytes, tuple[bytes, int]]]  # key -> field -> value, de
 def call(keyspace: Keyspace, *words: bytes | str | int) -> Any:
     argv = [word if isinstance(word, bytes) else str(word).encode() for word in words]
     command = resolve_logged(argv)
-    keyspace.applying = bool(command.flags & WRITE)
+    keyspace.context.applying = bool(command.flags & WRITE)
     reader = hiredis.Reader()
     reader.feed(encode(command.handler(keyspace, argv), 2))
     return reader.gets()
@@ -124,14 +124,14 @@ def test_no_command_removes_a_large_backlog_at_once() -> None:
     keyspace.begin_entry(1, 1, 101)
     assert call(keyspace, "HSETNX", "h", "f7", 2) == 1
     call(keyspace, "RESPKV.SWEEP", 500)
-    assert keyspace.expired_fields == 126
+    assert keyspace.local.stats.expired_fields == 126
 
 
 def test_a_field_expires_only_by_log_time() -> None:
     keyspace = expiring(1)
-    keyspace.leader_ms = 100
+    keyspace.context.leader_ms = 100
     assert call(keyspace, "HLEN", "h") == 2
-    keyspace.leader_ms = 101
+    keyspace.context.leader_ms = 101
     with pytest.raises(LogTimeBehind):
         call(keyspace, "HLEN", "h")
 

@@ -18,7 +18,7 @@ def at(now_ms: int, keyspace: Keyspace | None = None) -> Keyspace:
     """Return a keyspace that is applying an entry with this log time."""
     keyspace = keyspace or Keyspace()
     keyspace.begin_entry(1, 1, now_ms)
-    keyspace.applying = True
+    keyspace.context.applying = True
     return keyspace
 
 
@@ -26,7 +26,7 @@ def test_log_time_never_goes_back_and_an_entry_begins_in_database_0() -> None:
     keyspace = at(1_000)
     keyspace.select(3)
     keyspace.begin_entry(1, 2, 900)
-    assert (keyspace.now_ms, keyspace.leader_ms, keyspace.db_index) == (1_000, 1_000, 0)
+    assert (keyspace.now_ms, keyspace.context.leader_ms, keyspace.db_index) == (1_000, 1_000, 0)
 
 
 def test_a_key_expires_after_its_deadline_and_not_at_it() -> None:
@@ -45,7 +45,7 @@ def test_read_of_an_expired_key_changes_nothing() -> None:
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 1_500)
     keyspace.set_deadline(b"k", 999)
-    keyspace.applying = False
+    keyspace.context.applying = False
     before = state_digest(keyspace)
     assert keyspace.lookup(b"k") is None
     assert not keyspace.contains(b"k")
@@ -60,10 +60,10 @@ def test_read_past_a_deadline_by_the_leader_clock_alone_waits_for_log_time() -> 
     keyspace = at(1_000)
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 2_000)
-    keyspace.applying = False
-    keyspace.leader_ms = 2_000
+    keyspace.context.applying = False
+    keyspace.context.leader_ms = 2_000
     assert keyspace.lookup(b"k") == b"v"
-    keyspace.leader_ms = 2_001
+    keyspace.context.leader_ms = 2_001
     for read in (keyspace.lookup, keyspace.contains):
         with pytest.raises(LogTimeBehind):
             read(b"k")
@@ -100,7 +100,7 @@ def test_removing_an_expired_key_counts_as_a_change_only_in_semantics_3(semantic
         keyspace.set(b"k", b"v")
         keyspace.set_deadline(b"k", 2_000)
         keyspace.begin_entry(1, 2, 9_000, semantics)
-        keyspace.applying = True
+        keyspace.context.applying = True
         watched = keyspace.watched(0, b"k")
         remove(keyspace)
         assert keyspace.has_changed(watched) == (semantics == 3)
@@ -214,9 +214,9 @@ def test_repeatedly_moved_deadlines_do_not_accumulate() -> None:
 def test_rng_is_determined_by_the_log_while_applying_and_varies_between_reads() -> None:
     one, other = at(1), at(1)
     assert one.rng().below(1 << 60) == other.rng().below(1 << 60)
-    one.position = 1
+    one.context.position = 1
     assert one.rng().below(1 << 60) != other.rng().below(1 << 60)
-    other.applying = False
+    other.context.applying = False
     assert other.rng().below(1 << 60) != other.rng().below(1 << 60)
 
 
@@ -226,7 +226,7 @@ def test_random_key_finds_the_only_key_that_has_not_expired() -> None:
         keyspace.store(0, b"old%d" % number, b"v", 1_500)
     keyspace.set(b"k", b"v")
     at(2_000, keyspace)
-    keyspace.applying = False
+    keyspace.context.applying = False
     assert random_key(keyspace) == b"k"
     assert keyspace.size() == 1_001
 
@@ -241,7 +241,7 @@ def test_dump_preserves_the_whole_state() -> None:
     keyspace.set(b"large", b"x" * 1_000_000)
     loaded = load_state(list(dump_state(keyspace)))
     assert state_digest(loaded) == state_digest(keyspace)
-    assert loaded.now_ms == loaded.leader_ms == 5_000
+    assert loaded.now_ms == loaded.context.leader_ms == 5_000
     assert all_keys(loaded) == all_keys(keyspace)
     assert loaded.lookup(b"grown") == b"abc"
     box = loaded.lookup(b"box")

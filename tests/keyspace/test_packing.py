@@ -125,7 +125,7 @@ def test_random_calls_around_the_bounds_do_the_same_in_any_form(kind: str) -> No
     servers = [InOneForm(is_packed=False), InOneForm(is_packed=True), Timeless()]
     limits = Limits()
     for ours in servers:
-        ours.keyspace.limits = limits
+        ours.keyspace.node.limits = limits
     for number in range(1_000):
         argv = random_call(rng, kind)
         limits.configure(lambda _: rng.choice((3, 6, 20, 512)))

@@ -79,13 +79,13 @@ def test_loaded_dump_behaves_exactly_like_the_original(
     before: list[tuple[str, bytes, int]], after: list[tuple[str, bytes, int]]
 ) -> None:
     original = Keyspace(DATABASES)
-    original.applying = True
+    original.context.applying = True
     for step in before:
         apply(original, step)
         check(original)
     loaded = load_state(list(dump_state(original)))
     assert state_digest(loaded) == state_digest(original)
-    loaded.applying = True
+    loaded.context.applying = True
     loaded.select(original.db_index)
     for step in after:
         assert apply(loaded, step) == apply(original, step)
@@ -104,7 +104,7 @@ def test_scan_returns_every_key_that_is_present_throughout(
     stable: int, changing: list[tuple[bool, int]], count: int, per_step: int
 ) -> None:
     keyspace = Keyspace()
-    keyspace.applying = True
+    keyspace.context.applying = True
     for number in range(60):
         keyspace.set(b"changing%d" % number, b"v")
         if number < stable:

@@ -18,11 +18,11 @@ VALUE = bytes(range(256)) * 4096  # 1 MiB
 
 def run(keyspace: Keyspace, *lines: list[bytes]) -> Keyspace:
     """Apply the commands as one log entry."""
-    keyspace.begin_entry(1, keyspace.index + 1, 1)
-    keyspace.applying = True
+    keyspace.begin_entry(1, keyspace.context.index + 1, 1)
+    keyspace.context.applying = True
     for argv in lines:
         resolve(argv).handler(keyspace, argv)
-    keyspace.applying = False
+    keyspace.context.applying = False
     return keyspace
 
 
@@ -125,7 +125,7 @@ def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
         *copies,
     )
     assert {chunk[:1] for chunk in dump_state(keyspace)} == {b"H", b"T", b"S", b"L"}
-    keyspace.begin_entry(1, keyspace.index + 1, 1, semantics=3)
+    keyspace.begin_entry(1, keyspace.context.index + 1, 1, semantics=3)
     chunks = list(dump_state(keyspace))
     assert {chunk[:1] for chunk in chunks} == {b"H", b"S"}
     assert state_digest(load_state(chunks)) == state_digest(keyspace)

@@ -78,7 +78,7 @@ def test_the_mark_names_the_command_that_runs_and_none_afterwards() -> None:
     def script(number: int) -> list[bytes]:
         return [b"eval", PUBLISH, b"0", b"%d" % number]
 
-    keyspace.publish = publish
+    keyspace.context.publish = publish
     # The key has changed, so the transaction aborts
     watched = [b"RESPKV.WATCHED", b"0", b"key", b"99"]
     commands = [

@@ -16,8 +16,8 @@ BUGS = [
         "keyspace/keyspace.py",
         [
             (
-                "max(self.now_ms, 0 if self.applying else self.leader_ms)",
-                "self.now_ms * self.applying",
+                "max(self.now_ms, 0 if self.context.applying else self.context.leader_ms)",
+                "self.now_ms * self.context.applying",
             )
         ],
         elsewhere=("keyspace/types/hash.py", "by_position[position] < now_ms", "count < 0"),

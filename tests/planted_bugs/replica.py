@@ -68,7 +68,7 @@ BUGS = [
     PlantedBug(
         "one rng seed for a whole entry",
         "keyspace/keyspace.py",
-        [("seed_of(self._term, self.index, self.position)", "seed_of(self._term, self.index, 0)")],
+        [("context.index, context.position))", "context.index, 0))")],
     ),
     PlantedBug(
         "poison entry skipped on some replicas only",

@@ -76,10 +76,10 @@ BUGS = [
         [
             (
                 """\
-            keyspace.applying = False
-            keyspace.position += 1
+            keyspace.context.applying = False
+            keyspace.context.position += 1
 """,
-                "            keyspace.applying = False\n",
+                "            keyspace.context.applying = False\n",
             )
         ],
         share="scripts",

@@ -15,7 +15,7 @@ def test_counters_survive_an_installed_snapshot() -> None:
     replica.keyspace.lookup(b"key")
     for _ in range(30):
         node.tick()
-    assert (replica.keyspace.hits, replica.keyspace.expired) == (1, 1)
+    assert (replica.keyspace.local.stats.hits, replica.keyspace.local.stats.expired) == (1, 1)
     snapshot = load_state(list(dump_state(replica.keyspace)))
     replica.snapshot_installed(snapshot, replica.applied_index + 1, replica.applied_term)
-    assert (replica.keyspace.hits, replica.keyspace.expired) == (1, 1)
+    assert (replica.keyspace.local.stats.hits, replica.keyspace.local.stats.expired) == (1, 1)

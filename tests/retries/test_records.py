@@ -17,7 +17,7 @@ NOW = 1000 * NOW_MS
 
 def run(keyspace: Keyspace, line: str) -> Any:
     argv = [word.replace(b"/", b" ") for word in line.encode().split()]  # user/id
-    keyspace.applying = True
+    keyspace.context.applying = True
     try:
         return TABLE[argv[0]].handler(keyspace, argv)
     except CommandError as error:

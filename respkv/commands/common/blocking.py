@@ -53,8 +53,8 @@ def block(
     """
     if not keyspace.block(keys, argv, bound):
         return null
-    if timeout_ms and keyspace.semantics >= CALLER_SEMANTICS:
-        call = keyspace.blocked.by_id[keyspace.index, keyspace.position]
+    if timeout_ms and keyspace.context.semantics >= CALLER_SEMANTICS:
+        call = keyspace.blocked.by_id[keyspace.context.index, keyspace.context.position]
         call.deadline_ms = keyspace.now_ms + timeout_ms
     return BlockedReply(timeout_ms)
 
@@ -177,7 +177,7 @@ def caller(keyspace: Keyspace, argv: Argv) -> Reply:
 
     argv[2] is the remaining timeout in milliseconds of a call that is blocked again, or 0.
     """
-    call = keyspace.blocked.by_id.get((keyspace.index, keyspace.position - 1))
+    call = keyspace.blocked.by_id.get((keyspace.context.index, keyspace.context.position - 1))
     if call is not None:
         keyspace.blocked.set_token(call, argv[1])
         if left_ms := int(argv[2]):

@@ -15,14 +15,14 @@ from respkv.wire.reply import Reply
 def run_logged(keyspace: Keyspace, argv: Argv) -> Reply:
     """Record a command as an effect for the log, and apply it exactly as the replicas will."""
     command = lookup(argv[0])
-    if command is None or keyspace.effects is None:
+    if command is None or keyspace.context.effects is None:
         raise InvariantViolation(f"cannot log {argv[0]!r}: unknown, or not in a speculative run")
     if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
         raise refused  # as the replicas would
-    keyspace.effects.add(keyspace.db_index, argv)
-    keyspace.applying = True
+    keyspace.context.effects.add(keyspace.db_index, argv)
+    keyspace.context.applying = True
     try:
         return command.handler(keyspace, argv)
     finally:
-        keyspace.applying = False
-        keyspace.position += 1
+        keyspace.context.applying = False
+        keyspace.context.position += 1

@@ -15,10 +15,10 @@ def accepts_newer_option(keyspace: Keyspace) -> bool:
     Raises:
         NeedsUpgrade: the option is not enabled yet.
     """
-    if keyspace.limits.in_legacy_script:
+    if keyspace.context.in_legacy_script:
         return False
     # A read goes by the cluster's number: the last entry of a quiet partition may be much older.
-    semantics = keyspace.semantics if keyspace.applying else keyspace.limits.semantics
+    semantics = keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
     if semantics < NEWER_COMMANDS_SEMANTICS:
         raise NeedsUpgrade
     return True

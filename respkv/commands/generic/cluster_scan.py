@@ -52,7 +52,7 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
 
     It must not even expire a key: a process that replays its transaction may lack `limits`.
     """
-    width = keyspace.limits.slots_per_partition
+    width = keyspace.node.slots_per_partition
     if not width:
         raise ClusterDisabled
     options, given_slot, pattern_slot = _parse_options(argv)

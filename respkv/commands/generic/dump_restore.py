@@ -68,7 +68,7 @@ def _load(keyspace: Keyspace, payload: bytes) -> Neutral:
     if (version > REDIS_7_0 or payload[0] > STREAM_2) and not accepts_newer_option(keyspace):
         raise BadPayload if version > REDIS_7_0 else BadDataFormat
     return load_value(
-        payload, size, version, with_trailer=keyspace.semantics >= NEWER_COMMANDS_SEMANTICS
+        payload, size, version, with_trailer=keyspace.context.semantics >= NEWER_COMMANDS_SEMANTICS
     )
 
 

@@ -86,7 +86,7 @@ def _unix_deadline(keyspace: Keyspace, key: bytes) -> int:
 
 def _left_ms(keyspace: Keyspace, key: bytes) -> int:
     deadline_ms = _deadline(keyspace, key)
-    return deadline_ms if deadline_ms < 0 else max(deadline_ms - keyspace.leader_ms, 0)
+    return deadline_ms if deadline_ms < 0 else max(deadline_ms - keyspace.context.leader_ms, 0)
 
 
 def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: bytes) -> int:

@@ -113,7 +113,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
     if parser.error is not None or parser.buffered_bytes:
         raise BadSyntax
     imports, db, now_ms = keyspace.imports, keyspace.db_index, keyspace.now_ms
-    may_block, keyspace.may_block = keyspace.may_block, False
+    may_block, keyspace.context.may_block = keyspace.context.may_block, False
     imports.positions[name] = old + FAILED
     try:
         keyspace.select(0)
@@ -121,8 +121,8 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
             for run in runs:
                 _apply_run(keyspace, run, now_ms)
     finally:
-        keyspace.may_block = may_block
-        keyspace.now_ms = keyspace.leader_ms = now_ms
+        keyspace.context.may_block = may_block
+        keyspace.now_ms = keyspace.context.leader_ms = now_ms
         keyspace.select(db)
     imports.positions[name] = new
     return OK
@@ -149,7 +149,7 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
         return 0
     selected_db = keyspace.db_index
     keyspace.select(db)
-    keyspace.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
+    keyspace.context.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
     cursor, keys = scan_copied(keyspace, cursor, CLEARED_KEYS)
     with _own_writes(keyspace):
         for key in keys:
@@ -235,10 +235,12 @@ def _apply_run(keyspace: Keyspace, run: Run, now_ms: int) -> None:
         for argv in argvs:
             if found is None or found.is_subcommand:
                 found = resolve(argv)
-                if not is_importable(found) or found.since > keyspace.semantics:
+                if not is_importable(found) or found.since > keyspace.context.semantics:
                     raise CommandError(b"ERR it cannot be imported")
                 # At time 0, no deadline has passed. Stream commands set none, and record the time.
-                keyspace.now_ms = keyspace.leader_ms = now_ms if found.group == "stream" else 0
+                keyspace.now_ms = keyspace.context.leader_ms = (
+                    now_ms if found.group == "stream" else 0
+                )
             if keyspace.has_feed and keyspace.feed.name in keys_of(found, argv):
                 raise ReservedForFeed
             found.handler(keyspace, argv)

@@ -22,7 +22,7 @@ container("OBJECT", group="generic")
          access="RO", tips=VARIES)  # fmt: skip
 def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
     value = keyspace.peek(argv[2])
-    return None if value is None else encoding_of(value, keyspace.limits)
+    return None if value is None else encoding_of(value, keyspace.node.limits)
 
 
 @command(name="OBJECT|FREQ", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1), access="RO",

@@ -47,13 +47,13 @@ def _key_positions(argv: Argv) -> list[int]:
 def once(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the stored reply, or else run the command and store its reply."""
     call = argv[ONCE_WORDS:]
-    is_logged = keyspace.applying
+    is_logged = keyspace.context.applying
     checksum = _crc32(b"\0".join(call)) if is_logged else checksum_of(call)
     result = keyspace.requests.find(argv[1], argv[2], checksum)
     if result is not None:
         return revived(result.reply)
     called = _wrapped_command(call[0])
-    position = keyspace.position
+    position = keyspace.context.position
     try:
         reply = called.handler(keyspace, call)
     except CommandError as error:
@@ -64,7 +64,9 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
             # Once it is stored, a delayed attempt cannot run after the client has loaded the script.
             is_refusal = not is_marked
         else:
-            is_refusal = keyspace.position == position and _is_out_of_memory(keyspace, reply)
+            is_refusal = keyspace.context.position == position and _is_out_of_memory(
+                keyspace, reply
+            )
             if is_marked and not is_refusal:
                 reply = CommandError(reply.text + SCRIPT_MARK)
         if is_logged or not is_refusal:
@@ -87,7 +89,7 @@ def _wrapped_command(name: bytes) -> Command:
 
 
 def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:
-    effects = keyspace.effects
+    effects = keyspace.context.effects
     return effects is not None and effects.refuses_growth and error.text.startswith(b"OOM ")
 
 
@@ -131,7 +133,9 @@ def remember(keyspace: Keyspace, argv: Argv, checksum: int, reply: Kept, is_logg
     """
     if is_logged:
         unix_ms = keyspace.now_ms + keyspace.clock_offset_ms
-        keyspace.requests.store(checksum, reply, keyspace.now_ms, unix_ms, keyspace.semantics)
+        keyspace.requests.store(
+            checksum, reply, keyspace.now_ms, unix_ms, keyspace.context.semantics
+        )
     else:
         run_logged(keyspace, [REPLY_COMMAND, argv[1], argv[2], b"%d" % checksum, serialize(reply)])
 

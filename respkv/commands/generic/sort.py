@@ -113,7 +113,7 @@ def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
 
 def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
     value = keyspace.lookup_unpacked(key)
-    must_be_deterministic = options.store is not None or keyspace.in_script
+    must_be_deterministic = options.store is not None or keyspace.context.in_script
     if isinstance(value, Set) and not options.sorts and must_be_deterministic:
         options.sorts = options.alpha = True  # the result must not depend on the set's order
         options.by = None

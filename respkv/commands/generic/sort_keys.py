@@ -43,7 +43,7 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
     if value is None:
         return []
     if isinstance(value, Set):
-        return value.in_order(keyspace.limits if options.store is None else DEFAULT_LIMITS)
+        return value.in_order(keyspace.node.limits if options.store is None else DEFAULT_LIMITS)
     if isinstance(value, List):
         elements = value.all()
     elif isinstance(value, ZSet):

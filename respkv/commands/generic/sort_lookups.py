@@ -30,15 +30,15 @@ class ReadContext:
 
     def __enter__(self) -> None:
         keyspace = self._keyspace
-        self._saved = keyspace.applying, keyspace.leader_ms, keyspace.db_index
-        keyspace.applying = False
-        keyspace.leader_ms = keyspace.now_ms
+        self._saved = keyspace.context.applying, keyspace.context.leader_ms, keyspace.db_index
+        keyspace.context.applying = False
+        keyspace.context.leader_ms = keyspace.now_ms
         keyspace.select(self._db)
 
     def __exit__(self, *_: object) -> None:
         applying, leader_ms, db = self._saved
-        self._keyspace.applying = applying
-        self._keyspace.leader_ms = leader_ms
+        self._keyspace.context.applying = applying
+        self._keyspace.context.leader_ms = leader_ms
         self._keyspace.select(db)
 
 

@@ -166,7 +166,7 @@ class Search:
             is_long = sum(map(len, held)) * self._candidate_cost() >= LONG_CANDIDATES
             return SteppedReply(steps, held) if is_long else finish(steps)
         is_huge = sum([len(members) for _, members in ranges]) * self._candidate_cost() > LONG_ITEMS
-        if is_huge and keyspace.limits.refuses_huge and keyspace.effects is not None:
+        if is_huge and keyspace.node.refuses_huge and keyspace.context.effects is not None:
             raise HugeCommand
         found = finish(self._find(area, ranges, []))
         if self.store_distances:
@@ -182,7 +182,7 @@ class Search:
 
     @staticmethod
     def _store(keyspace: Keyspace, key: bytes, members: list[bytes], scores: list[float]) -> None:
-        if keyspace.effects is not None:
+        if keyspace.context.effects is not None:
             run_logged(keyspace, [b"DEL", key])
             if members:
                 words = interleave(list(map(_score_text, scores)), members)

@@ -50,15 +50,15 @@ def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _search_in(keyspace: Keyspace, key: bytes, argv: Argv, always_stores: bool) -> Search:
     """Begin a search. During an import, one that stores finds an expired key, as all writes do."""
-    times_ms = keyspace.now_ms, keyspace.leader_ms
+    times_ms = keyspace.now_ms, keyspace.context.leader_ms
     if keyspace.imports.is_open() and (
         always_stores or any([word.upper() in (b"STORE", b"STOREDIST") for word in argv[5:]])
     ):
-        keyspace.now_ms = keyspace.leader_ms = 0
+        keyspace.now_ms = keyspace.context.leader_ms = 0
     try:
         return Search(lookup_zset(keyspace, key), argv)
     finally:
-        keyspace.now_ms, keyspace.leader_ms = times_ms
+        keyspace.now_ms, keyspace.context.leader_ms = times_ms
 
 
 def _around_point(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:

@@ -254,7 +254,7 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if options.omits_values and not accepts_newer_option(keyspace):
         raise BadSyntax
     # A small hash is one page, with deadlines too.
-    encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.limits)
+    encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.node.limits)
     if hash_.count_expired(keyspace.now_ms):
         cursor, start, end = 0, 0, len(hash_)
         if encoding != b"listpack":

@@ -63,7 +63,10 @@ def httl(keyspace: Keyspace, argv: Argv) -> list[int]:
 
 @_command(arity=-5, flags=READONLY | FAST, access="RO access")
 def hpttl(keyspace: Keyspace, argv: Argv) -> list[int]:
-    return [at if at < 0 else max(at - keyspace.leader_ms, 0) for at in _deadlines(keyspace, argv)]
+    return [
+        at if at < 0 else max(at - keyspace.context.leader_ms, 0)
+        for at in _deadlines(keyspace, argv)
+    ]
 
 
 @_command(arity=-5, flags=READONLY | FAST, access="RO access")
@@ -177,7 +180,7 @@ def _set_deadlines(
         keyspace.modified(key)
         keyspace.notify(HASH, b"hexpire", key)
     elif DELETED in results:
-        keyspace.expired_fields += results.count(DELETED)
+        keyspace.local.stats.expired_fields += results.count(DELETED)
         keyspace.shrunk(key, hash_, HASH, b"hexpired")
     return results
 

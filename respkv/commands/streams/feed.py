@@ -54,7 +54,7 @@ def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], Handl
 @command(name="RESPKV.FEED|STREAMS", arity=2, flags=_FLAGS | READONLY, group="server")
 def streams(keyspace: Keyspace, argv: Argv) -> Reply:
     """STREAMS: return the stream's name for each partition, whether the feed is on or not."""
-    return _names(keyspace.limits.slots_per_partition)
+    return _names(keyspace.node.slots_per_partition)
 
 
 def _names(slots_per_partition: int) -> list[bytes]:
@@ -131,9 +131,9 @@ def turn_off(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def is_trimmed_for_memory(keyspace: Keyspace) -> bool:
     """Return whether the feed is on with the default retention, which maxmemory may shorten."""
-    if not keyspace.has_feed or keyspace.limits.semantics < TRIM_SEMANTICS:
+    if not keyspace.has_feed or keyspace.node.semantics < TRIM_SEMANTICS:
         return False
-    partitions = SLOTS // (keyspace.limits.slots_per_partition or SLOTS)
+    partitions = SLOTS // (keyspace.node.slots_per_partition or SLOTS)
     return keyspace.feed.keep == DEFAULT_KEEP // partitions
 
 
@@ -142,8 +142,8 @@ def is_trimmed_for_memory(keyspace: Keyspace) -> bool:
 def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
     """Free memory by keeping only the given number of events. The retention stays as it is."""
     keyspace.feed.trim(int(argv[1]))
-    if keyspace.changed is not None:
-        keyspace.changed.append(keyspace.feed.name)
+    if keyspace.local.changed is not None:
+        keyspace.local.changed.append(keyspace.feed.name)
     return OK
 
 
@@ -165,8 +165,8 @@ def _restart(keyspace: Keyspace, error: bytes) -> None:
     for call in list(keyspace.blocked.by_id.values()):
         if name in call.keys or (call.argv[0].upper() in _MOVES and call.argv[2] == name):
             keyspace.blocked.answer(call, CommandError(error))
-    if keyspace.changed is not None:
-        keyspace.changed.append(name)
+    if keyspace.local.changed is not None:
+        keyspace.local.changed.append(name)
 
 
 def recheck_waiting_readers(keyspace: Keyspace) -> None:

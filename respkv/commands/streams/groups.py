@@ -121,7 +121,7 @@ def has_newer_groups(keyspace: Keyspace) -> bool:
     A read or claim that finds nothing then creates its consumer, which is seen but not active.
     Redeliveries are kept in sequence, and reads are counted by the `strict` rules of `Stream`.
     """
-    return keyspace.semantics >= NEWER_COMMANDS_SEMANTICS
+    return keyspace.context.semantics >= NEWER_COMMANDS_SEMANTICS
 
 
 def _options(argv: Argv) -> tuple[bool, int]:

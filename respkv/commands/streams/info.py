@@ -69,7 +69,7 @@ def xinfo_consumers(keyspace: Keyspace, argv: Argv) -> Reply:
     group = stream.groups.get(argv[3])
     if group is None:
         raise NoSuchGroupOfKey(argv[2], argv[3])
-    now_ms = keyspace.leader_ms
+    now_ms = keyspace.context.leader_ms
     return [
         {
             b"name": consumer.name,
@@ -85,7 +85,7 @@ declare_help("XINFO", group="stream")
 
 
 def _activity(keyspace: Keyspace, field: bytes, consumer: Consumer, ms: int) -> dict[bytes, Reply]:
-    if keyspace.limits.in_legacy_script:  # it may store the reply
+    if keyspace.context.in_legacy_script:  # it may store the reply
         return {}
     return {field: NEVER if consumer.active_ms == NEVER else ms}
 
@@ -117,7 +117,7 @@ def _summary(keyspace: Keyspace, stream: Stream) -> dict[bytes, Reply]:
         b"max-deleted-entry-id": format_id(stream.max_deleted_id),
         b"entries-added": stream.entries_added,
         b"recorded-first-entry-id": format_id(stream.first_id),
-        **_idempotency(stream.producers, keyspace.leader_ms),
+        **_idempotency(stream.producers, keyspace.context.leader_ms),
     }
 
 
@@ -125,7 +125,7 @@ def _progress(keyspace: Keyspace, stream: Stream, group: Group) -> dict[bytes, R
     return {
         b"last-delivered-id": format_id(group.last_id),
         b"entries-read": None if group.entries_read == UNKNOWN else group.entries_read,
-        b"lag": stream.lag(group, strict=not keyspace.limits.in_legacy_script),
+        b"lag": stream.lag(group, strict=not keyspace.context.in_legacy_script),
     }
 
 

@@ -41,7 +41,7 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
             return []
         pending = consumer.pending
     found: list[Reply] = []
-    now_ms = keyspace.leader_ms
+    now_ms = keyspace.context.leader_ms
     while len(found) < count and start <= end:
         ids = pending.not_below(start, BATCH_IDS)
         for entry_id in ids:

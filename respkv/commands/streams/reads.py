@@ -115,7 +115,7 @@ def blocked_claim(argv: Argv) -> tuple[bytes, int]:
 
 def _unbalanced(grouped: bool, keyspace: Keyspace | None) -> CommandError:
     words = (b"'xreadgroup'", b">") if grouped else (b"'xread'", b"$")
-    if keyspace is not None and keyspace.limits.in_legacy_script:  # it may store the text
+    if keyspace is not None and keyspace.context.in_legacy_script:  # it may store the text
         words = (b"XREAD", b"$")
     return CommandError(
         b"ERR Unbalanced %b list of streams: for each stream key an ID or '%b' must be specified."

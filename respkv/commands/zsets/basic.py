@@ -147,7 +147,7 @@ def remove_ranks(
     elif (
         removed > REMOVED_SINGLY
         and left < 2 * removed
-        and keyspace.semantics >= BULK_REMOVAL_SEMANTICS
+        and keyspace.context.semantics >= BULK_REMOVAL_SEMANTICS
     ):
         # Copy the remaining members, and free the old sorted set lazily.
         keyspace.set(key, zset.without(start, stop), keeps_deadline=True)
@@ -322,7 +322,7 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 3, omission=b"NOSCORES")
     if options.omits_values and not accepts_newer_option(keyspace):
         raise BadSyntax
-    if zset.encoding(keyspace.limits) == b"listpack":
+    if zset.encoding(keyspace.node.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
         return options.page_reply_with_values(0, members, list(scores), listpack_score)
     return options.reply_with_values(zset.members, zset.scores, format_double)

@@ -102,7 +102,7 @@ def _event(lowest: bool) -> bytes:
 
 def _pop_some(keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool) -> Pairs:
     """Pop at most `count` members from one end; return them with their scores, in pop order."""
-    if count <= REMOVED_SINGLY or keyspace.semantics < BULK_REMOVAL_SEMANTICS:
+    if count <= REMOVED_SINGLY or keyspace.context.semantics < BULK_REMOVAL_SEMANTICS:
         popped = zset.pop_some(count, lowest)
         keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
         return Pairs([member for _, member in popped], [score for score, _ in popped])

@@ -200,6 +200,6 @@ def _remove(keyspace: Keyspace, key: bytes, zset: ZSet | None, wanted: Range, ev
 
 
 def _ranks(keyspace: Keyspace, zset: ZSet, wanted: Range) -> tuple[int, int]:
-    if keyspace.semantics < LEX_SCAN_SEMANTICS and isinstance(wanted, LexRange):
+    if keyspace.context.semantics < LEX_SCAN_SEMANTICS and isinstance(wanted, LexRange):
         return wanted.ranks_of_equal_scores(zset)
     return wanted.ranks(zset)

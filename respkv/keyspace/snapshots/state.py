@@ -36,7 +36,7 @@ def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
     Nothing may change the keyspace while the iterator is in use.
     """
     yield from _first_chunks(keyspace)
-    shared = SharedStrings() if keyspace.semantics >= SHARED_STRINGS_SEMANTICS else None
+    shared = SharedStrings() if keyspace.context.semantics >= SHARED_STRINGS_SEMANTICS else None
     for db, database in enumerate(keyspace.databases):
         yield from chunk_format.database_chunks(db, database, shared)
 
@@ -64,7 +64,7 @@ def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
         if keyspace is None:
             now_ms, databases, counters = chunk_format.read_header(chunk)
             keyspace = Keyspace(databases)
-            keyspace.now_ms = keyspace.leader_ms = now_ms
+            keyspace.now_ms = keyspace.context.leader_ms = now_ms
             keyspace.counters = counters
             reader = chunk_format.Reader(keyspace.databases)
         elif joined := reader.join(chunk):

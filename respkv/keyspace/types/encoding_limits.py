@@ -6,8 +6,6 @@ They do not affect respkv's own layout: they are node-local options, not replica
 from collections.abc import Callable
 from typing import Final
 
-from respkv.semantics import SEMANTICS
-
 
 class Limits:
     """Redis' options of the same names; negative values and zero mean what they mean in Redis."""
@@ -18,11 +16,6 @@ class Limits:
         self.set_max_intset_entries: int = 512
         self.zset_max_listpack_entries: int = 128
         self.zset_max_listpack_value: int = 64
-        self.in_cluster: bool = False  # True: a script may use the keys of one slot only
-        self.slots_per_partition: int = 0  # 0 except in cluster mode
-        self.refuses_huge: bool = False  # see `respkv.commands.cost`
-        self.semantics: int = SEMANTICS  # those that the node's cluster uses
-        self.in_legacy_script: bool = False  # commands must reply as in release 0.1.0
 
     def configure(self, option: Callable[[str], int]) -> None:
         """Reload the limits from the configuration; `option` returns a directive's value."""
@@ -31,8 +24,6 @@ class Limits:
         self.set_max_intset_entries = option("set-max-intset-entries")
         self.zset_max_listpack_entries = option("zset-max-listpack-entries")
         self.zset_max_listpack_value = option("zset-max-listpack-value")
-        self.in_cluster = bool(option("cluster-enabled"))
-        self.refuses_huge = bool(option("refuse-huge-commands"))
 
 
 # For values that are stored: they must not depend on the options of one node.

@@ -59,7 +59,9 @@ class ScriptCalls:
             [each.is_ahead and each.keyspace is not keyspace for each in node.replicas()]
         ):
             raise TryAgain
-        session = ScriptSession(node, keyspace.db_index, permissions_in(keyspace, keyspace.user))
+        session = ScriptSession(
+            node, keyspace.db_index, permissions_in(keyspace, keyspace.context.user)
+        )
         return (command.in_transaction or command.handler)(session, argv)
 
     def _is_callable(self, command: Command) -> bool:

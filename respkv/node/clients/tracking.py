@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from respkv.commands.table import READONLY, SCRIPT, Command, keys_of
 from respkv.config import Config
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change
 from respkv.node.clients.session import ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
 from respkv.node.pubsub.broker import CHANNEL
@@ -64,7 +64,7 @@ class TrackingTable:
         events = self._notifications.classes
         for replica in self._replicas():
             keyspace = replica.keyspace
-            keyspace.events, keyspace.on_event = events, self._notifications.notify
+            keyspace.local.events, keyspace.local.on_event = events, self._notifications.notify
             replica.watch_changes(bool(self.tracking_clients or events))
 
     # --- tracking clients --------------------------------------------------------------------

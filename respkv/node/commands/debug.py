@@ -148,7 +148,7 @@ def _existing(session: Connection, key: bytes) -> tuple[Keyspace, Value]:
 def _object(session: Connection, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
     size = len(value.dump()) if isinstance(value, Container) else len(value) + 1
-    encoding = encoding_of(value, keyspace.limits).decode()
+    encoding = encoding_of(value, keyspace.node.limits).decode()
     return (
         f"Value at:0x{id(value):x} refcount:1 encoding:{encoding} serializedlength:{size} "
         "lru:0 lru_seconds_idle:0"
@@ -157,14 +157,14 @@ def _object(session: Connection, argv: Argv) -> Reply:
 
 def _listpack(session: Connection, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
-    if encoding_of(value, keyspace.limits) != b"listpack":
+    if encoding_of(value, keyspace.node.limits) != b"listpack":
         raise CommandError(b"ERR Not a listpack encoded object.")
     return "Listpack structure printed on stdout"
 
 
 def _quicklist(session: Connection, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
-    if encoding_of(value, keyspace.limits) != b"quicklist":
+    if encoding_of(value, keyspace.node.limits) != b"quicklist":
         raise CommandError(b"ERR Not a quicklist encoded object.")
     return "Quicklist structure printed on stdout"
 

@@ -303,7 +303,7 @@ def dump_keys(keyspace: Keyspace, argv: Argv) -> Any:
         payload = dump(keyspace, [b"DUMP", key])
         if payload is not None:
             deadline_ms = keyspace.deadline(key)
-            ttl_ms = 0 if deadline_ms is None else max(deadline_ms - keyspace.leader_ms, 1)
+            ttl_ms = 0 if deadline_ms is None else max(deadline_ms - keyspace.context.leader_ms, 1)
             dumped_keys.append((key, payload, ttl_ms, keyspace.watched(keyspace.db_index, key)))
     return dumped_keys
 

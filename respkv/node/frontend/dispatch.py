@@ -129,7 +129,7 @@ class Dispatcher(Session):
             or command.subcommands
             or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
             or not command.accepts(count)
-            or (count > LONG_ITEMS and node.limits.refuses_huge)
+            or (count > LONG_ITEMS and node.environment.refuses_huge)
             or (self.subscriptions is not None and self.resp == 2)
             or self.no_touch
         ):
@@ -243,14 +243,14 @@ class Dispatcher(Session):
                 once.check(node, self, command, sent)
             if command.needs_upgrade(len(argv), node.semantics_in_use()) and not node.loading:
                 raise NeedsUpgrade
-            if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
+            if len(argv) > LONG_ITEMS and node.environment.refuses_huge:
                 raise HugeCommand
             if self.is_resp2_subscriber and command.name not in ALLOWED_TO_SUBSCRIBERS:
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
                 node.check_debug(self)
             if flags & ADMIN and command.name.startswith(b"RESPKV.FEED|"):
-                check_stream_name(argv[2], node.limits.slots_per_partition)
+                check_stream_name(argv[2], node.environment.slots_per_partition)
             if node.guarded and node.must_wait(
                 self, command, sent is not argv or self._may_write(command, argv)
             ):

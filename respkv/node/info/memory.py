@@ -51,8 +51,8 @@ def memory_fields(node: Node) -> dict[str, object]:
         "mem_log_cache": log_cache,
         "mem_allocator": "cpython",
         "active_defrag_running": 0,
-        "lazyfree_pending_objects": sum([each.lazy_free.pending() for each in keyspaces]),
-        "lazyfreed_objects": sum([each.lazy_free.freed for each in keyspaces]),
+        "lazyfree_pending_objects": sum([each.local.lazy_free.pending() for each in keyspaces]),
+        "lazyfreed_objects": sum([each.local.lazy_free.freed for each in keyspaces]),
     }
 
 

@@ -54,10 +54,10 @@ def stats_fields(node: Node) -> dict[str, object]:
         "instantaneous_output_repl_kbps": f"{rates.peer_output_bytes / 1024:.2f}",
         "rejected_connections": node.connections_rejected,
         "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
-        "expired_keys": sum([keyspace.expired for keyspace in keyspaces]),
+        "expired_keys": sum([keyspace.local.stats.expired for keyspace in keyspaces]),
         **dict.fromkeys(
             ("expired_fields", "expired_subkeys"),  # Valkey's name, and Redis'
-            sum([keyspace.expired_fields for keyspace in keyspaces]),
+            sum([keyspace.local.stats.expired_fields for keyspace in keyspaces]),
         ),
         "expired_stale_perc": f"{stale_percent(node):.2f}",
         "expire_cycle_cpu_milliseconds": int(
@@ -66,7 +66,7 @@ def stats_fields(node: Node) -> dict[str, object]:
                 [spent[name].seconds for name in ("respkv.sweep", "respkv.expire") if name in spent]
             )
         ),
-        "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
+        "evicted_keys": sum([keyspace.local.stats.evicted for keyspace in keyspaces]),
         "once_clients": sum([len(keyspace.requests.records) for keyspace in keyspaces]),
         "once_bytes": sum([keyspace.requests.size for keyspace in keyspaces]),
         "once_repeats": sum([keyspace.requests.repeats for keyspace in keyspaces]),
@@ -77,8 +77,8 @@ def stats_fields(node: Node) -> dict[str, object]:
         "evicted_scripts": node.scripts.evicted,
         "total_eviction_exceeded_time": samples.over_limit_total_ms,
         "current_eviction_exceeded_time": samples.over_limit_ms,
-        "keyspace_hits": sum([keyspace.hits for keyspace in keyspaces]),
-        "keyspace_misses": sum([keyspace.misses for keyspace in keyspaces]),
+        "keyspace_hits": sum([keyspace.local.stats.hits for keyspace in keyspaces]),
+        "keyspace_misses": sum([keyspace.local.stats.misses for keyspace in keyspaces]),
         "pubsub_channels": len(node.pubsub.subscribers[CHANNEL]),
         "pubsub_patterns": len(node.pubsub.subscribers[PATTERN]),
         "pubsubshard_channels": len(node.pubsub.subscribers[SHARD]),

@@ -165,7 +165,7 @@ class Partitions:
                 replica.raft.campaign_first()
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
-            self._node.limits.slots_per_partition = SLOTS // self.view.partitions
+            self._node.environment.slots_per_partition = SLOTS // self.view.partitions
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
                 self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,
@@ -222,7 +222,7 @@ class Partitions:
 
     def use_semantics(self) -> None:
         """Make commands and new entries follow the cluster's current semantics."""
-        self._node.limits.semantics = self.view.semantics
+        self._node.environment.semantics = self.view.semantics
         for replica in self.groups.values():
             self._update_semantics(replica)
 

@@ -6,7 +6,7 @@ A message is encoded once for each RESP version, however many clients receive it
 from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change
 from respkv.node.pubsub.pattern_index import PatternIndex
 from respkv.node.pubsub.remote_subscribers import (
     CHANNELS,

@@ -4,9 +4,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.keyspace.cluster_wide.functions import Libraries
-from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.effects_log import EntryEffects
@@ -29,8 +28,7 @@ class KeylessScripts:
         loop: Loop,
         runtime: Runtime,
         cluster_time: ClusterTime,
-        limits: Limits,
-        command_stats: CommandStats,
+        environment: NodeEnvironment,
         answer: Callable[[Session, Reply], None],
         libraries: Callable[[], Libraries],
         users: Callable[[], dict[bytes, bytes]],
@@ -38,8 +36,7 @@ class KeylessScripts:
         self._loop = loop
         self._runtime = runtime
         self._cluster_time = cluster_time
-        self._limits = limits
-        self._command_stats = command_stats
+        self._environment = environment
         self._answer = answer
         self._libraries = libraries
         self._users = users
@@ -48,12 +45,11 @@ class KeylessScripts:
     def keyspace(self) -> Keyspace:
         """Return a temporary empty keyspace for a command without keys."""
         keyspace = Keyspace(1)
-        keyspace.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
-        keyspace.limits = self._limits
-        keyspace.command_stats = self._command_stats
+        keyspace.context.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
+        keyspace.node = self._environment
         keyspace.libraries = self._libraries()
         keyspace.users.rules = self._users()
-        keyspace.publish = self._runtime.notifier.publish
+        keyspace.context.publish = self._runtime.notifier.publish
         return keyspace
 
     def run(
@@ -69,7 +65,7 @@ class KeylessScripts:
         """
         runtime = self._runtime
         keyspace = self.keyspace()
-        keyspace.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
+        keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
         began_ms = [runtime.monotonic_ms()]
         run = Run(lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0]))
         if run.resume():

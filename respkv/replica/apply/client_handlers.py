@@ -34,17 +34,17 @@ class TrackedRead:
         if not self._is_script:
             _track_in_order(keyspace, self.tracking_of(argv))
             return self._handler(keyspace, argv)
-        keyspace.on_script_read = partial(_track_in_order, keyspace, self.tracking_of(argv))
+        keyspace.context.on_script_read = partial(_track_in_order, keyspace, self.tracking_of(argv))
         try:
             return self._handler(keyspace, argv)
         finally:
-            keyspace.on_script_read = None
+            keyspace.context.on_script_read = None
 
 
 def _track_in_order(keyspace: Keyspace, track: Track) -> None:
     """Track the keys only after all earlier changes have been turned into invalidations."""
-    changes = keyspace.changed
-    if changes is None or not (changes or keyspace.effects is not None):
+    changes = keyspace.local.changed
+    if changes is None or not (changes or keyspace.context.effects is not None):
         track()
     elif not changes or changes[-1] is not track:
         changes.append(track)
@@ -69,8 +69,8 @@ class Publication:
         self._receivers = receivers
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
-        if keyspace.publish is not None:
-            keyspace.publish(argv[1], argv[2], self._to_shard)
+        if keyspace.context.publish is not None:
+            keyspace.context.publish(argv[1], argv[2], self._to_shard)
         return self.reply(argv)
 
     def reply(self, argv: Argv) -> int:

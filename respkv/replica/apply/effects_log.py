@@ -1,7 +1,7 @@
 """Effects replication: builds an entry's payload from the commands that its scripts call.
 
 A script's commands are logged as one MULTI ... EXEC, or as a single command where that is
-equivalent. Random choices and the IDs of blocked calls depend on `keyspace.position`, so the
+equivalent. Random choices and the IDs of blocked calls depend on `keyspace.context.position`, so the
 position must advance exactly as it will when the payload is replayed.
 """
 
@@ -66,7 +66,7 @@ class EntryEffects:
             self._called_db = db
             self._is_transaction = True
             self._called.append(encode_command([b"SELECT", b"%d" % db]))
-            self._keyspace.position += 1
+            self._keyspace.context.position += 1
         if not self._called and not self._is_transaction:
             command = lookup(argv[0])
             # Outside a transaction, a blocking command would block when replayed.
@@ -90,7 +90,9 @@ class EntryEffects:
         self._select(db)
         if len(called) == 1 and not self._is_transaction:
             self.payload.append(called[0])
-            self._keyspace.position -= 1  # the single call has already advanced the position
+            self._keyspace.context.position -= (
+                1  # the single call has already advanced the position
+            )
             return True
         self._put(_MULTI)
         self.payload += called

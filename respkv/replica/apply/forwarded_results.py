@@ -15,7 +15,7 @@ from typing import Final
 from respkv.commands.common.blocking import BlockedReply
 from respkv.commands.table import PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
 from respkv.replica.apply.effects_log import encode_watched, read_watched

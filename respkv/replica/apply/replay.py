@@ -53,7 +53,7 @@ def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks
     runs = iter(all_runs)
     db, principal = 0, NODE
     ready = keyspace.blocked.ready
-    keyspace.applying = True
+    keyspace.context.applying = True
     for argvs, _ in runs:
         name = argvs[0][0]
         handler = _handlers.get(name)
@@ -82,8 +82,8 @@ def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks
                 error_reply(error, argv)
             if ready:
                 serve_ready(keyspace)
-            keyspace.position += 1
-    keyspace.applying = False
+            keyspace.context.position += 1
+    keyspace.context.applying = False
 
 
 def _read_transaction(

@@ -10,7 +10,8 @@ rebuilt.
 from collections.abc import Callable
 
 from respkv.commands.common.blocking import BlockedReply, caller
-from respkv.keyspace.keyspace import Change, Keyspace
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import Change
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
@@ -81,8 +82,8 @@ class SpeculativeRun:
 
     def _run_items(self) -> None:
         keyspace = self._keyspace
-        keyspace.effects = self.effects
-        keyspace.publish = self._publish
+        keyspace.context.effects = self.effects
+        keyspace.context.publish = self._publish
         try:
             for item in self.batch.items:
                 # RESPKV.CALLER must be in the same entry as the blocking command before it.
@@ -93,8 +94,8 @@ class SpeculativeRun:
                 if item[4] != LOCAL:  # LOCAL items run when their reply is due
                     self._run_item(item)
         finally:
-            keyspace.effects = keyspace.publish = None
-            keyspace.applying = False
+            keyspace.context.effects = keyspace.context.publish = None
+            keyspace.context.applying = False
 
     def _run_item(self, item: Item) -> None:
         client, handler, argvs, db, kind, principal = item
@@ -102,8 +103,8 @@ class SpeculativeRun:
         if keyspace.db_index != db:
             keyspace.select(db)
         effects.is_logged = kind in (LOGGED, COMPOSED)
-        ends = keyspace.command_stats.ends_of(handler, argvs)
-        began = keyspace.command_stats.clock()
+        ends = keyspace.node.command_stats.ends_of(handler, argvs)
+        began = keyspace.node.command_stats.clock()
         run = handler if kind == LOGGED else checked(handler, principal, keyspace)
         for argv in argvs:
             refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
@@ -111,7 +112,7 @@ class SpeculativeRun:
             if refusal is not None:
                 outcome.replies.append(refusal)
                 continue
-            keyspace.applying = kind == LOGGED
+            keyspace.context.applying = kind == LOGGED
             if kind == LOGGED:
                 effects.log(db, argv)
             elif kind == COMPOSED:
@@ -121,23 +122,23 @@ class SpeculativeRun:
             except Exception as error:
                 reply = error_reply(error, argv)
             if is_error(reply):  # a script may return one as well
-                keyspace.command_stats.fail(handler, argv)
+                keyspace.node.command_stats.fail(handler, argv)
             if type(reply) is BlockedReply:
-                outcome.blocked = keyspace.position, reply
+                outcome.blocked = keyspace.context.position, reply
             else:
                 outcome.replies.append(frozen(reply))
             if kind == LOGGED or (kind == COMPOSED and effects.end(db)):
-                keyspace.applying = True
+                keyspace.context.applying = True
                 if keyspace.blocked.ready:
                     serve_ready(keyspace)
-                keyspace.position += 1
+                keyspace.context.position += 1
             if ends is not None:
-                ends.append(keyspace.command_stats.clock())
-        keyspace.command_stats.record(
+                ends.append(keyspace.node.command_stats.clock())
+        keyspace.node.command_stats.record(
             handler, argvs, len(argvs), began, client, ends, outcome.replies
         )
-        if keyspace.changed:
-            outcome.changed, keyspace.changed = keyspace.changed, []
+        if keyspace.local.changed:
+            outcome.changed, keyspace.local.changed = keyspace.local.changed, []
 
     def _publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         self._outcome.messages.append((channel, message, to_shard))

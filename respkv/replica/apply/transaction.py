@@ -62,7 +62,7 @@ def execute(
     except Exception as error:
         reply = error_reply(error, argv)
         if isinstance(subject, Keyspace):
-            subject.command_stats.fail(handler, argv)
+            subject.node.command_stats.fail(handler, argv)
         return reply
 
 
@@ -105,7 +105,7 @@ class Transaction:
 
     def _run_once(self, keyspace: Keyspace, ticket: list[bytes]) -> Reply:
         """Run the transaction and store its replies, unless it has been run or aborted before."""
-        checksum, effects = int(ticket[3]), keyspace.effects
+        checksum, effects = int(ticket[3]), keyspace.context.effects
         result = keyspace.requests.find(ticket[1], ticket[2], checksum)
         self.is_repeat = result is not None
         if result is not None:
@@ -115,7 +115,7 @@ class Transaction:
             stored = kept(reply)
             if isinstance(effects, EntryEffects):  # an aborted MULTI would not store the reply
                 effects.end(keyspace.db_index)
-                keyspace.position += 1
+                keyspace.context.position += 1
                 effects.begin(keyspace.db_index)
         else:
             replies = self.replies
@@ -135,19 +135,19 @@ class Transaction:
             if argv[0].upper() == b"SELECT":
                 execute(handler, keyspace, argv)
         self.replies, self.last_db = reply, keyspace.db_index
-        if keyspace.effects is None:
+        if keyspace.context.effects is None:
             return self.finish_with(reply, self.last_db)
         return DeferredReply(partial(self.finish_with, reply, self.last_db))
 
     def _run_all(self, keyspace: Keyspace) -> Reply:
-        effects = keyspace.effects
+        effects = keyspace.context.effects
         if isinstance(effects, EntryEffects):
             return self._run_speculatively(keyspace, effects)
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
-        began = keyspace.command_stats.clock()
-        keyspace.may_block = False
+        began = keyspace.node.command_stats.clock()
+        keyspace.context.may_block = False
         replies: list[Reply] = []
         for handler, command_argv, local in self.commands:
             if local:
@@ -155,13 +155,15 @@ class Transaction:
             else:
                 reply = self._run(keyspace, handler, command_argv)
                 # A read-only transaction is not logged, so it must not advance the position.
-                if keyspace.applying:
-                    keyspace.position += 1
-            began = keyspace.command_stats.record_one(handler, command_argv, began, self.client)
+                if keyspace.context.applying:
+                    keyspace.context.position += 1
+            began = keyspace.node.command_stats.record_one(
+                handler, command_argv, began, self.client
+            )
             replies.append(reply)
             if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
-        keyspace.may_block = True
+        keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return joined(replies)
 
@@ -173,13 +175,13 @@ class Transaction:
         """
         if effects.is_logged:
             effects.begin(keyspace.db_index, self.watches)
-        keyspace.applying = effects.is_logged
+        keyspace.context.applying = effects.is_logged
         self.replies = []
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
-        began = keyspace.command_stats.clock()
-        keyspace.may_block = False
+        began = keyspace.node.command_stats.clock()
+        keyspace.context.may_block = False
         for handler, command_argv, local in self.commands:
             command = lookup(command_argv[0])
             flags = 0 if command is None else command.flags
@@ -188,14 +190,16 @@ class Transaction:
                 if not flags & PUBSUB:
                     reply = execute(handler, self.client, command_argv)
             elif flags & (SPECULATIVE | PUBSUB) or not effects.is_logged:
-                keyspace.applying = False
+                keyspace.context.applying = False
                 reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
-            began = keyspace.command_stats.record_one(handler, command_argv, began, self.client)
+            began = keyspace.node.command_stats.record_one(
+                handler, command_argv, began, self.client
+            )
             self.replies.append(reply)
-        keyspace.applying = False
-        keyspace.may_block = True
+        keyspace.context.applying = False
+        keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return DeferredReply(self._finish)
 
@@ -212,9 +216,9 @@ class Transaction:
             effects.add(keyspace.db_index, argv)
         except CommandError as error:  # the entry's size or command limit is reached
             return error
-        keyspace.applying = True
+        keyspace.context.applying = True
         reply = frozen(execute(handler, keyspace, argv))
-        keyspace.position += 1
+        keyspace.context.position += 1
         effects.selected(keyspace.db_index)
         return reply
 
@@ -259,7 +263,7 @@ class Transaction:
         broken = any([keyspace.has_changed(watched) for watched in self.watches])
         keyspace.select(db)
         if broken and self.client is not None:
-            self.uncount(keyspace.command_stats)
+            self.uncount(keyspace.node.command_stats)
         return broken
 
 

@@ -64,7 +64,7 @@ class ReplicaBase(LogClient):
         self.speculative_run: SpeculativeRun | None = None
         self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
         self.read_queue = ReadIndexQueue()
-        self.watches_changes = False  # this node has a consumer of `Keyspace.changed`
+        self.watches_changes = False  # this node has a consumer of `LocalState.changed`
         self._evict_serial = 0
         self._evict_command: Command = internal_command(b"RESPKV.EVICT")
         self._databases_command: Command = internal_command(b"RESPKV.DATABASES")
@@ -156,15 +156,15 @@ class ReplicaBase(LogClient):
         self.watches_changes = is_wanted
         run = self.speculative_run
         if not (is_wanted or (run is not None and not run.is_logged and run.batch.reports_changes)):
-            self.keyspace.changed = None
-        elif self.keyspace.changed is None:
-            self.keyspace.changed = []
+            self.keyspace.local.changed = None
+        elif self.keyspace.local.changed is None:
+            self.keyspace.local.changed = []
 
     def notify_changes(self, client: Client | None) -> None:
         """Report the keys changed since the last call to the notifier, as changes by `client`."""
-        changed = self.keyspace.changed
+        changed = self.keyspace.local.changed
         if changed:
-            self.keyspace.changed = []
+            self.keyspace.local.changed = []
             self.runtime.notifier.keys_changed(client, changed)
 
     def release_barrier(self, client: Client) -> None:
@@ -204,7 +204,7 @@ class ReplicaBase(LogClient):
         else:
             batch.items.append((None, handler, argvs, 0, kind, batch.principal))
         if len(batch.items) == 1:
-            batch.since = self.keyspace.command_stats.clock()
+            batch.since = self.keyspace.node.command_stats.clock()
         self.log_writer.touch(self)
 
     def log_client_context(self, client: Client) -> None:

@@ -59,7 +59,7 @@ class Executor:
         """Run items as part of the entry being applied, and answer their clients."""
         keyspace = replica.keyspace
         ready = keyspace.blocked.ready
-        keyspace.publish = self._runtime.notifier.publish
+        keyspace.context.publish = self._runtime.notifier.publish
         for client, handler, argvs, db, kind, principal in items:
             if kind == LOCAL:
                 if client is not None:
@@ -69,42 +69,42 @@ class Executor:
             if keyspace.db_index != db:
                 keyspace.select(db)
             logged = kind in (LOGGED, COMPOSED)
-            keyspace.applying = logged
+            keyspace.context.applying = logged
             if logged and client is not None:
                 client.written_index = replica.applied_index + 1
             replies: list[Reply] = []
-            ends = keyspace.command_stats.ends_of(handler, argvs)
-            began = keyspace.command_stats.clock()
+            ends = keyspace.node.command_stats.ends_of(handler, argvs)
+            began = keyspace.node.command_stats.clock()
             run = checked(handler, principal, keyspace)
             for argv in argvs:
                 try:
                     replies.append(run(keyspace, argv))
                 except Exception as error:
                     replies.append(error_reply(error, argv))
-                    keyspace.command_stats.fail(handler, argv)
+                    keyspace.node.command_stats.fail(handler, argv)
                 if logged:
                     if ready:
                         serve_ready(keyspace)
-                    keyspace.position += 1
+                    keyspace.context.position += 1
                 if ends is not None:
-                    ends.append(keyspace.command_stats.clock())
-            keyspace.command_stats.record(
+                    ends.append(keyspace.node.command_stats.clock())
+            keyspace.node.command_stats.record(
                 handler, argvs, len(replies), began, client, ends, replies
             )
             if type(replies[-1]) is BlockedReply:
-                self._blocked.block(replica, client, keyspace.position - 1, replies.pop())
+                self._blocked.block(replica, client, keyspace.context.position - 1, replies.pop())
             if client is not None:
                 if client.is_blocked and replies:
                     self._blocked.finish_reblocking(client, replies[0])
                 replica.reply_all(client, replies)
                 if kind == AWAITED_READ:
                     replica.release_barrier(client)
-            if keyspace.changed:
+            if keyspace.local.changed:
                 if keyspace.blocked.answered:
                     self._blocked.answer_unblocked(replica)
                 replica.notify_changes(client)
-        keyspace.applying = False
-        keyspace.publish = None
+        keyspace.context.applying = False
+        keyspace.context.publish = None
 
     def begin_run(self, replica: ReplicaBase, batch: Batch) -> bool:
         """Run a batch speculatively as the next entry; return whether all of it is proposed."""
@@ -292,7 +292,7 @@ class Executor:
             return outcomes
         results = Results(origin.results)
         items = batch.items
-        replayed = replica.keyspace.changed
+        replayed = replica.keyspace.local.changed
         if replayed is not None and results.has_changes:
             replayed[:] = [change for change in replayed if callable(change)]  # the notifications
         elif replayed is not None:

@@ -50,10 +50,10 @@ class Expirer:
             self.sweep_serial = replica.proposals.current.serial
 
     def remove_seen(self, replica: ReplicaBase) -> None:
-        """Log the removal of `Keyspace.seen_expired`, if this replica can get an entry."""
+        """Log the removal of `LocalState.seen_expired`, if this replica can get an entry."""
         if self._seen_serial > replica.proposals.done_serial:
             return
-        seen = replica.keyspace.seen_expired
+        seen = replica.keyspace.local.seen_expired
         may_log = replica.leads or (replica.forwards_writes and replica.follows)
         if may_log and self._log_named(replica, seen):
             self._seen_serial = replica.proposals.current.serial
@@ -61,7 +61,7 @@ class Expirer:
 
     def announce(self, replica: ReplicaBase) -> None:
         """Have followers apply new removals now: their clients wait for the events too."""
-        removed = replica.keyspace.expired + replica.keyspace.expired_fields
+        removed = replica.keyspace.local.stats.expired + replica.keyspace.local.stats.expired_fields
         if removed != self._announced and not replica.is_ahead:
             self._announced = removed
             replica.raft.broadcast_commit()

@@ -39,7 +39,7 @@ class ReadPath(ReplicaBase):
     ) -> None:
         super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
         self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
-        self._time_read = False  # whether `keyspace.leader_ms` is set for this input
+        self._time_read = False  # whether `keyspace.context.leader_ms` is set for this input
         self._expirer = Expirer()
         self._round_began_ms = 0
         self._renews_lease = False
@@ -79,34 +79,34 @@ class ReadPath(ReplicaBase):
             if not self.log_clock.is_usable():
                 self._submit_read(client, handler, argvs)
                 return
-            keyspace.leader_ms = self.log_clock.now_ms()
+            keyspace.context.leader_ms = self.log_clock.now_ms()
             self._time_read = True
         if keyspace.db_index != client.db:
             keyspace.select(client.db)
         replies: list[Reply] = []
         is_complete = True
         run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
-        ends = keyspace.command_stats.ends_of(handler, argvs)
-        began = keyspace.command_stats.clock()
+        ends = keyspace.node.command_stats.ends_of(handler, argvs)
+        began = keyspace.node.command_stats.clock()
         try:
             for argv in argvs:
                 try:
                     replies.append(run(keyspace, argv))
                 except CommandError as error:
                     replies.append(error.with_traceback(None))
-                    keyspace.command_stats.fail(handler, argv)
+                    keyspace.node.command_stats.fail(handler, argv)
                 if ends is not None:
-                    ends.append(keyspace.command_stats.clock())
+                    ends.append(keyspace.node.command_stats.clock())
         except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
             is_complete = False
         if replies:
-            keyspace.command_stats.record(
+            keyspace.node.command_stats.record(
                 handler, argvs, len(replies), began, client, ends, replies
             )
             self.reply_all(client, replies)
-        if keyspace.changed:
+        if keyspace.local.changed:
             self.notify_changes(client)
-        if keyspace.seen_expired:
+        if keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
         if not is_complete:
             self._submit_read(client, handler, argvs[len(replies) :])
@@ -121,8 +121,8 @@ class ReadPath(ReplicaBase):
         def read(_: object, argv: Argv) -> Reply:
             if self.is_ahead:
                 return TryAgain()  # this state may never be committed
-            self.keyspace.applying = False
-            self.keyspace.leader_ms = self.keyspace.now_ms
+            self.keyspace.context.applying = False
+            self.keyspace.context.leader_ms = self.keyspace.now_ms
             self.keyspace.select(db)
             try:
                 return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
@@ -214,33 +214,33 @@ class ReadPath(ReplicaBase):
             self._read_in_batch(client, handler, argvs, db, awaited)
             return
         keyspace = self.keyspace
-        keyspace.applying = False
-        keyspace.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
+        keyspace.context.applying = False
+        keyspace.context.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
         if keyspace.db_index != db:
             keyspace.select(db)
         replies: list[Reply] = []
         remaining: list[Argv] = []
-        ends = keyspace.command_stats.ends_of(handler, argvs)
-        began = keyspace.command_stats.clock()
+        ends = keyspace.node.command_stats.ends_of(handler, argvs)
+        began = keyspace.node.command_stats.clock()
         run = checked(handler, client.principal, keyspace)
         try:
             for argv in argvs:
                 replies.append(execute(run, keyspace, argv))
                 if ends is not None:
-                    ends.append(keyspace.command_stats.clock())
+                    ends.append(keyspace.node.command_stats.clock())
         except LogTimeBehind:
             # A key has expired by this clock but not by log time, which only an entry can move.
             remaining = argvs[len(replies) :]
         except ScriptTooSlow:
             remaining = argvs[len(replies) :]  # in a batch, the script can be paused
         if replies:
-            keyspace.command_stats.record(
+            keyspace.node.command_stats.record(
                 handler, argvs, len(replies), began, client, ends, replies
             )
             self.reply_all(client, replies)
-        if keyspace.changed:
+        if keyspace.local.changed:
             self.notify_changes(client)
-        if keyspace.seen_expired:
+        if keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
         if remaining:
             self._read_in_batch(client, handler, remaining, db, awaited)
@@ -259,10 +259,10 @@ class ReadPath(ReplicaBase):
         ):
             return False
         keyspace = self.keyspace
-        keyspace.applying = False
-        keyspace.leader_ms = self.log_clock.now_ms()
+        keyspace.context.applying = False
+        keyspace.context.leader_ms = self.log_clock.now_ms()
         keyspace.select(client.db)
-        began = keyspace.command_stats.clock()
+        began = keyspace.node.command_stats.clock()
         run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
         try:
             replies = [execute(run, keyspace, argv) for argv in argvs]
@@ -270,11 +270,13 @@ class ReadPath(ReplicaBase):
             return False
         if not self._use_lease():
             return False
-        keyspace.command_stats.record(handler, argvs, len(replies), began, client, None, replies)
+        keyspace.node.command_stats.record(
+            handler, argvs, len(replies), began, client, None, replies
+        )
         self.reply_all(client, replies)
-        if keyspace.changed:
+        if keyspace.local.changed:
             self.notify_changes(client)
-        if keyspace.seen_expired:
+        if keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
         return True
 
@@ -295,7 +297,7 @@ class ReadPath(ReplicaBase):
     ) -> None:
         kind = AWAITED_READ if awaited else READ
         if not self.read_queue.has_unassigned():
-            self.read_queue.since = self.keyspace.command_stats.clock()
+            self.read_queue.since = self.keyspace.node.command_stats.clock()
         self.read_queue.add(
             (client, handler, argvs, client.db, kind, client.principal), client.batch_serial
         )
@@ -324,7 +326,7 @@ class ReadPath(ReplicaBase):
             round_ = self.read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
-            self.keyspace.command_stats.record_wait(
+            self.keyspace.node.command_stats.record_wait(
                 "read", count_commands(round_.items), round_.since
             )
             for client, handler, argvs, db, kind, _ in round_.items:

@@ -79,7 +79,7 @@ class WritePath(ReadPath):
         ) or self._is_full(len(raw)):
             self._refuse_write(client, command, argvs, raw)
             return
-        if self.keyspace.limits.refuses_huge and self._refuses_huge(client, command, argvs):
+        if self.keyspace.node.refuses_huge and self._refuses_huge(client, command, argvs):
             return
         if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
@@ -104,7 +104,7 @@ class WritePath(ReadPath):
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
         if len(batch.items) == 1:
-            batch.since = self.keyspace.command_stats.clock()
+            batch.since = self.keyspace.node.command_stats.clock()
             self.log_writer.touch(self)
         if may_block:
             self._blocked.record_submitted(self, client, argvs, raw, 0)
@@ -135,7 +135,7 @@ class WritePath(ReadPath):
         if self.refusals.growth and transaction.may_grow:
             self.answer(client, Discarded(OUT_OF_MEMORY))
             return
-        if self.keyspace.limits.refuses_huge and self._is_huge(transaction, client.db):
+        if self.keyspace.node.refuses_huge and self._is_huge(transaction, client.db):
             self.answer(client, Discarded(HugeCommand.default_text))
             return
         size = sum(len(raw) for raw in raws)

@@ -84,7 +84,7 @@ class Caller:
         self._read_only = read_only
         self._refuses_growth = refuses_growth
         self.wrote = False
-        self.semantics = keyspace.semantics
+        self.semantics = keyspace.context.semantics
 
     def call(self, argv: Argv) -> Reply:
         """Run one command.
@@ -100,7 +100,7 @@ class Caller:
         if flags & MAY_REPLICATE and self._read_only:
             raise CommandError(READ_ONLY)
         local = _LOCAL.get(command.name)
-        if local is not None and (local is not _spublish or keyspace.semantics >= 3):
+        if local is not None and (local is not _spublish or keyspace.context.semantics >= 3):
             if command.keys[0] and self._slot is not None:
                 self._check_slot(command, argv)
             return local(keyspace, argv)
@@ -108,7 +108,7 @@ class Caller:
             raise CommandError(NOT_ALLOWED)
         if command.name in _OF_ONE_NODE and not self._read_only:
             raise CommandError(NOT_ALLOWED)
-        waits = may_wait if keyspace.semantics < 3 else has_block_option
+        waits = may_wait if keyspace.context.semantics < 3 else has_block_option
         if flags & BLOCKING and waits(command, argv):
             text = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
             raise CommandError(text)
@@ -124,8 +124,8 @@ class Caller:
         reply = reply.finish() if isinstance(reply, SteppedReply) else frozen(reply)
         if isinstance(reply, CommandError):  # raised while the reply was computed
             raise reply
-        if keyspace.applying:  # each command gets its own rng seed, as in a transaction
-            keyspace.position += 1
+        if keyspace.context.applying:  # each command gets its own rng seed, as in a transaction
+            keyspace.context.position += 1
         return reply
 
     def _check_slot(self, command: Command, argv: Argv) -> None:
@@ -148,7 +148,10 @@ def _echo(_: Keyspace, argv: Argv) -> Reply:
 
 
 def _time(keyspace: Keyspace, _: Argv) -> Reply:
-    return [b"%d" % (keyspace.leader_ms // 1000), b"%d" % (keyspace.leader_ms % 1000 * 1000)]
+    return [
+        b"%d" % (keyspace.context.leader_ms // 1000),
+        b"%d" % (keyspace.context.leader_ms % 1000 * 1000),
+    ]
 
 
 def _select(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -161,14 +164,14 @@ def _select(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
     """Publish only where the script runs for a client; reply 0 on every replica."""
-    if keyspace.publish is not None:
-        keyspace.publish(argv[1], argv[2], False)
+    if keyspace.context.publish is not None:
+        keyspace.context.publish(argv[1], argv[2], False)
     return 0
 
 
 def _spublish(keyspace: Keyspace, argv: Argv) -> Reply:
-    if keyspace.publish is not None:
-        keyspace.publish(argv[1], argv[2], True)
+    if keyspace.context.publish is not None:
+        keyspace.context.publish(argv[1], argv[2], True)
     return 0
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.local import NodeEnvironment
 from respkv.scripts import shebang
 from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.legacy.calls import Calls, Outgrown
@@ -66,18 +66,19 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, may_park, limits = keyspace.db_index, keyspace.may_block, keyspace.limits
-        keyspace.may_block = False
-        keyspace.limits = Limits()
-        keyspace.limits.in_legacy_script = True
+        db, may_park, node = keyspace.db_index, keyspace.context.may_block, keyspace.node
+        keyspace.context.may_block = False
+        keyspace.node = NodeEnvironment(node.command_stats)  # the same options on every replica
+        keyspace.context.in_legacy_script = True
         calls = Calls(caller, keyspace.rng().below(1 << 31))
         try:
             words, resp = self._run(script, keys, arguments, calls)
         except CommandError as error:
             return CommandError(b"%b script: %b" % (error.text, script.sha))
         finally:
-            keyspace.may_block = may_park
-            keyspace.limits = limits
+            keyspace.context.may_block = may_park
+            keyspace.context.in_legacy_script = False
+            keyspace.node = node
             if keyspace.db_index != db:
                 keyspace.select(db)
         if words[0] != b"failed":

@@ -19,7 +19,7 @@ from respkv.wire.reply import Reply, format_double
 def _parse(keyspace: Keyspace, argv: Argv, options: ScanOptions, value: Container) -> bool:
     """Parse a scan's options; return whether the value is compact, and thus a single page."""
     options.parse(argv, 3)
-    is_compact = value.encoding(keyspace.limits) in (b"listpack", b"intset")
+    is_compact = value.encoding(keyspace.node.limits) in (b"listpack", b"intset")
     if is_compact:
         options.cursor, options.count = 0, len(value)
     return is_compact

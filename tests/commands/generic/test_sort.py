@@ -236,7 +236,7 @@ def cluster(
 def test_patterns_are_refused_in_cluster_mode(line: str, cluster: ClusterReference) -> None:
     keyspace = Keyspace(databases=1)
     keyspace.begin_entry(1, 1, 1)
-    keyspace.applying = True
+    keyspace.context.applying = True
     cluster.call([b"DEL", b"l"])
     for argv in (split("RPUSH l 3 1 2"), split(line)):
         try:

@@ -19,7 +19,7 @@ def filled(semantics: int, argv: Argv) -> Keyspace:
     """Return a keyspace with one key, which `argv` fills and which has a deadline."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1, semantics)
-    keyspace.applying = True
+    keyspace.context.applying = True
     run(keyspace, argv)
     keyspace.set_deadline(argv[1], 9_000)
     return keyspace

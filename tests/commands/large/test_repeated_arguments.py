@@ -20,10 +20,10 @@ MEMBERS = 5_000
 
 def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
     """Return the complete encoded reply to one command."""
-    keyspace.begin_entry(1, keyspace.index + 1, 1)
-    keyspace.applying = True
+    keyspace.begin_entry(1, keyspace.context.index + 1, 1)
+    keyspace.context.applying = True
     encoded = encode_or_begin(resolve(list(argv)).handler(keyspace, list(argv)), 2)
-    keyspace.applying = False
+    keyspace.context.applying = False
     if not isinstance(encoded, StreamedReply):
         return encoded
     parts: list[bytes] = []

@@ -66,13 +66,13 @@ class Database:
         self._index += 1
         keyspace = self.keyspace
         keyspace.begin_entry(1, self._index, self._index)
-        keyspace.applying = True
+        keyspace.context.applying = True
         with contextlib.suppress(CommandError):
             resolve(argv).handler(keyspace, argv)
-        keyspace.applying = False
+        keyspace.context.applying = False
 
     def read(self, argv: Argv) -> object:
-        self.keyspace.leader_ms = self.keyspace.now_ms
+        self.keyspace.context.leader_ms = self.keyspace.now_ms
         self.keyspace.select(0)
         return resolve(argv).handler(self.keyspace, argv)
 

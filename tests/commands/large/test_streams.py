@@ -29,7 +29,7 @@ class Database:
     def call(self, line: bytes) -> object:
         self._index += 1
         self.keyspace.begin_entry(1, self._index, self._index)
-        self.keyspace.applying = True
+        self.keyspace.context.applying = True
         argv: Argv = line.split()
         return resolve(argv).handler(self.keyspace, argv)
 

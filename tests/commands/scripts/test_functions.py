@@ -248,7 +248,7 @@ def test_library_with_an_endless_loop_is_not_loaded(
 
 
 def test_the_libraries_of_a_cluster_fit_into_one_entry(handlers: Ours) -> None:
-    handlers.keyspace.limits.in_cluster = True
+    handlers.keyspace.node.in_cluster = True
     comment = b"--" + b"x" * (3 << 20) + b"\n"
     replies = [
         handlers.call(

@@ -68,7 +68,7 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
 ) -> None:
     keyspace = Keyspace(1)
     keyspace.begin_entry(1, 1, 1, semantics=2)
-    keyspace.applying = True
+    keyspace.context.applying = True
     command = lookup(b"EVAL")
     assert command is not None
     assert command.handler(keyspace, [b"EVAL", script.encode(), b"0"]) == refusal

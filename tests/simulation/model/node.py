@@ -8,7 +8,7 @@ from respkv.cluster.join import Answer
 from respkv.cluster.topology import Topology
 from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Change
+from respkv.keyspace.local import Change
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.damage import ForeignDirectory, LogDamaged
 from respkv.log.segment import segment_names
@@ -91,9 +91,9 @@ class SimulatedNode(Machine):
         self.process = Process()
         self.notifier = RecordingNotifier(self.simulation)
         self._forwarded: set[tuple[int, int, int]] = set()
-        self.node.limits.configure(lambda _: self.id * 2 - 2)
-        self.node.limits.refuses_huge = False
-        self.node.limits.in_cluster = self.simulation.databases == 1
+        self.node.environment.configure(lambda _: self.id * 2 - 2)
+        self.node.environment.refuses_huge = False
+        self.node.environment.in_cluster = self.simulation.databases == 1
 
     def _boot(self) -> None:
         self.simulation.faults.booting(self)
@@ -160,7 +160,7 @@ class SimulatedNode(Machine):
         """Add this process's counters to the totals of the run."""
         if self.booted:
             for replica in self.replicas():
-                self.world.count("keys evicted", replica.keyspace.evicted)
+                self.world.count("keys evicted", replica.keyspace.local.stats.evicted)
                 self.world.count("poison entries skipped", len(replica.poison.skipped))
                 self.world.count("elections", replica.raft.elections_started)
                 self.world.count("reads in a lease", replica.lease_reads)

@@ -1,0 +1,44 @@
+"""The context of the running command: its log entry, its caller, and what it may do."""
+
+from collections.abc import Callable
+from typing import Protocol
+
+from respkv.semantics import SEMANTICS
+
+
+class Effects(Protocol):
+    """Records a command before it runs, so that replicas run the command and not the script."""
+
+    refuses_growth: bool  # refuse commands that need memory: `maxmemory` is reached
+
+    def add(self, db: int, argv: list[bytes]) -> None:
+        """Record a command that is about to run in database `db`.
+
+        Raises:
+            CommandError: the command does not fit in the log entry, so it must not run.
+        """
+        ...
+
+
+class CommandContext:
+    """Set by whoever runs a handler. Snapshots omit it: each entry or read sets what it needs."""
+
+    def __init__(self) -> None:
+        # The entry that is being applied, or was applied last; see `Keyspace.begin_entry`.
+        self.term: int = 0
+        self.index: int = 0
+        self.semantics: int = SEMANTICS  # version of the rules by which its commands run
+        self.position: int = 0  # of the command in the entry
+        self.applying: bool = False  # False during a read, which must not change the state
+        self.leader_ms: int = 0  # the leader's clock while it serves a read, else log time
+        self.read_picks: int = 0  # reads that have drawn random numbers
+        self.may_block: bool = False  # False in transactions and scripts: no command may block
+        self.in_script: bool = False  # the command was called by a script
+        self.in_legacy_script: bool = False  # it must reply as in release 0.1.0
+        self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
+        # Set during speculative execution (before the batch is logged), so that scripts may write.
+        self.effects: Effects | None = None
+        self.on_script_read: Callable[[], None] | None = None  # called when a script reads
+        # Publishes a script's message (True: to a shard channel). Set only while scripts run for
+        # this node's own clients.
+        self.publish: Callable[[bytes, bytes, bool], None] | None = None

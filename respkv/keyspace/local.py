@@ -1,0 +1,72 @@
+"""Node-local state of keyspaces. It differs between replicas, and no snapshot contains it."""
+
+from collections.abc import Callable
+from typing import Any
+
+from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.lazyfree import LazyFreeQueue
+from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.semantics import SEMANTICS
+
+# A changed key; None for entire databases; or a callback to run at this point in the sequence.
+Change = bytes | None | Callable[[], None]
+
+
+def _ignore(*_: object) -> None:
+    """Do nothing; the default of a hook."""
+
+
+class NodeEnvironment:
+    """A node's options, command statistics and hooks; all its keyspaces share one instance."""
+
+    def __init__(self, command_stats: CommandStats) -> None:
+        self.command_stats: CommandStats = command_stats  # calls by this node's clients
+        self.limits: Limits = Limits()
+        self.in_cluster: bool = False  # True: a script may use the keys of one slot only
+        self.slots_per_partition: int = 0  # 0 except in cluster mode
+        self.refuses_huge: bool = False  # see `respkv.commands.cost`
+        self.semantics: int = SEMANTICS  # those that the node's cluster uses
+        self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
+        self.users_changed: Callable[[], None] = _ignore
+        # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
+        self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
+        # Receives each command that a script calls; None if there is no MONITOR.
+        self.on_script_call: Callable[[int, list[bytes]], None] | None = None
+        # Receives a script's ACL denial: the user, the kind of denial and the denied object.
+        self.on_script_denied: Callable[[bytes, int, bytes], None] = _ignore
+
+    def configure(self, option: Callable[[str], int]) -> None:
+        """Reload the options from the configuration; `option` returns a directive's value."""
+        self.limits.configure(option)
+        self.in_cluster = bool(option("cluster-enabled"))
+        self.refuses_huge = bool(option("refuse-huge-commands"))
+
+
+class KeyStats:
+    """One replica's counters in INFO stats; CONFIG RESETSTAT replaces the instance."""
+
+    def __init__(self) -> None:
+        self.hits: int = 0
+        self.misses: int = 0
+        self.expired: int = 0
+        self.expired_fields: int = 0
+        self.evicted: int = 0
+
+
+class LocalState:
+    """One replica's statistics and queues, which it keeps when it replaces its keyspace."""
+
+    def __init__(self) -> None:
+        self.stats: KeyStats = KeyStats()
+        self.evicted_bytes: int = 0  # never reset: `MemoryGuard` follows its growth
+        # The node's `eviction_tracker`, or one that OBJECT IDLETIME has started.
+        self.accesses: AccessTracker | None = None
+        # Collects the changes that entries make; None while they have no consumer.
+        self.changed: list[Change] | None = None
+        # The enabled event classes, and the callback that publishes events; see `Keyspace.notify`.
+        self.events: int = 0
+        self.on_event: Callable[[int, bytes, bytes], None] = _ignore
+        # (database, key) where reads have met something expired; the replica logs its removal.
+        self.seen_expired: dict[tuple[int, bytes], None] = {}
+        self.lazy_free: LazyFreeQueue = LazyFreeQueue()
