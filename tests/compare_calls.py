@@ -28,7 +28,7 @@ from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.clients.test_long_scripts import FOR_EVER, begin
-from tests.node.test_against_redis import SCRIPTS, play
+from tests.node.sessions import SCRIPTS, play
 
 Compared = Iterator[tuple[Argv, object, object]]  # a call, and the reply of each build
 

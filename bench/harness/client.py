@@ -49,7 +49,8 @@ def _flattened(reply: object) -> bytes:
         return b" ".join([_flattened(item) for item in reply])
     if reply is None:
         return b""
-    raise RuntimeError(f"unexpected reply: {reply}")
+    sign = "-" if isinstance(reply, Exception) else ""
+    raise RuntimeError(f"unexpected reply: {sign}{reply}")
 
 
 def fill_commands(keys: int, value: bytes, first: int = 0) -> Iterator[tuple[bytes, int]]:

@@ -13,8 +13,7 @@ from redis.backoff import NoBackoff
 from redis.exceptions import NoPermissionError
 from redis.retry import Retry
 
-from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_scaling import address
+from tests.cluster.membership.admin import address, wait_for_log
 from tests.harness.certificates import Authority
 from tests.harness.client import InlineClient
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of

@@ -1,4 +1,4 @@
-"""python -m tests.applications.job_queues: times Lua-based job queues on respkv and Redis.
+"""Times Lua-based job queues on respkv and Redis.
 
 BullMQ publishes no tests, so it runs a workload of our own. dramatiq runs its own tests. The
 servers are timed in turn. The table shows the slow parts and the total, in seconds.
@@ -89,7 +89,3 @@ def main() -> int:
     missed = missed_goals(figures)
     print("\n".join([*table(figures), *missed]))
     return 1 if missed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -8,7 +8,7 @@ import pytest
 from tests.applications import dramatiq_suite
 from tests.applications.job_queues import LOAD
 from tests.harness.process import ServerProcess
-from tests.node_client.test_node_client import run_script
+from tests.node_client.scripts import run_script
 
 pytestmark = [
     pytest.mark.ecosystem,

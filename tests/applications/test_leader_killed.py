@@ -19,7 +19,7 @@ from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.process import Process
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.node_client.test_node_client import run_script
+from tests.node_client.scripts import run_script
 
 pytestmark = pytest.mark.ecosystem
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
-from tests.node_client.test_node_client import run_script
+from tests.node_client.scripts import run_script
 
 pytestmark = pytest.mark.ecosystem
 

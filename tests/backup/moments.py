@@ -1,6 +1,6 @@
 """Records a history under faults while a backup follows it, and restores each of its moments.
 
-python -m tests.backup.moments --moments 200 [--mode cluster|replicated] [--seed N] [--report FILE]
+python -m tests backup-moments --moments 200 [--mode cluster|replicated] [--seed N] [--report FILE]
 
 Between bursts of writes, the run notes the time and reads the whole state as a client. Meanwhile
 leaders are killed with writes in flight, replicas move, snapshots replace the log, and
@@ -10,7 +10,6 @@ leaders are killed with writes in flight, replicas move, snapshots replace the l
 import argparse
 import itertools
 import random
-import sys
 import tempfile
 import time
 from collections import Counter
@@ -176,7 +175,7 @@ def run_mode(directory: Path, mode: str, count: int, seed: int, base_every: str)
 
 def main() -> int:
     """Print the table; return 1 if a restore differs, or the backup has a gap."""
-    parser = argparse.ArgumentParser(prog="python -m tests.backup.moments", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests backup-moments", description=__doc__)
     parser.add_argument("--moments", type=int, default=30, help="in each mode")
     parser.add_argument("--mode", choices=MODES, action="append")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
@@ -197,7 +196,3 @@ def main() -> int:
     if options.report is not None:
         write_report(options.report, parser.prog, "Restores to moments of a faulty history", lines)
     return int(bool(errors))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

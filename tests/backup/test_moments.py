@@ -1,4 +1,4 @@
-"""One cycle of faults in each mode; `python -m tests.backup.moments` runs more."""
+"""One cycle of faults in each mode; `python -m tests backup-moments` runs more."""
 
 import pytest
 

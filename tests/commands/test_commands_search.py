@@ -1,4 +1,4 @@
-"""A short run of the command fuzzer; `python -m tests.fuzz.commands_search` can run for hours."""
+"""A short run of the command fuzzer; `python -m tests fuzz-commands` can run for hours."""
 
 from tests.fuzz.commands_search import SEARCH
 

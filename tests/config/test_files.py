@@ -26,7 +26,7 @@ def refusal(tmp_path: Path, content: bytes) -> str:
 
 @pytest.mark.reference
 def test_generated_lines_are_parsed_as_in_redis() -> None:
-    """`python -m tests.fuzz.config_search` tries more lines."""
+    """`python -m tests fuzz-config` tries more lines."""
     assert search(2_000, 7) is None
 
 

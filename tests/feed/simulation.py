@@ -1,9 +1,10 @@
 """Simulates readers of the change feed, under faults and while replicas move.
 
-python -m tests.feed.simulation [--seed N | --seeds A..B] [--seconds 60]
+python -m tests feed [--seed N | --seeds A..B] [--seconds 60]
+
+The length of a list must equal the one computed from its events.
 """
 
-import sys
 from typing import Any
 
 from respkv.commands.generic.cluster_scan import tag_of
@@ -81,5 +82,5 @@ class FeedCluster(ScalingCluster):
             self.clients[number] = SimulatedClient(self, number, reader)
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.feed.simulation", FeedCluster, 60, SHOWN))
+def main() -> int:
+    return run_seeds("tests feed", FeedCluster, 60, SHOWN)

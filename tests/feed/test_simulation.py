@@ -1,4 +1,4 @@
-"""A seed of feed readers; `python -m tests.feed.simulation` runs more."""
+"""A seed of feed readers; `python -m tests feed` runs more."""
 
 from tests.feed.simulation import FeedCluster
 from tests.simulation.few_seeds import run_until_exercised

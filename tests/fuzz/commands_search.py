@@ -4,7 +4,7 @@ Each seed generates a sequence of calls of all data commands with boundary argum
 floating-point limits, and empty, repeated, reordered or wrongly typed values. Every fourth seed
 starts by restoring corrupted payloads with valid checksums.
 
-    python -m tests.fuzz.commands_search --calls 1000000 --seed 1
+    python -m tests fuzz-commands --calls 1000000 --seed 1
 """
 
 import faulthandler
@@ -17,13 +17,13 @@ from typing import Final
 from respkv.clock import SeededRng
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from respkv.errors import NeedsUpgrade
-from respkv.keyspace.rdb.listpack import pack_listpack
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.crash_search import ChildSearch
 from tests.harness.long_threshold import lowered_threshold
+from tests.keyspace.listpacks import pack_listpack
 
 CALLS_PER_SEED: Final = 50
 INCREMENTAL_EVERY: Final = 7  # one seed in this many builds all replies incrementally
@@ -213,7 +213,8 @@ def run_seeds(seeds: Iterator[int]) -> None:
     faulthandler.cancel_dump_traceback_later()
 
 
-SEARCH: Final = ChildSearch("tests.fuzz.commands_search", CALLS_PER_SEED, SILENCE_MAX_S, run_seeds)
+SEARCH: Final = ChildSearch("fuzz-commands", CALLS_PER_SEED, SILENCE_MAX_S, run_seeds)
 
-if __name__ == "__main__":
+
+def main() -> None:
     SEARCH.main(__doc__)

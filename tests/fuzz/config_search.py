@@ -4,7 +4,7 @@ Lines are generated from a seed. The lines that respkv accepts form a file, whic
 also accept with the same resulting values, before and after CONFIG REWRITE. redis-server must
 refuse a sample of the other lines.
 
-    python -m tests.fuzz.config_search --lines 1000000 --seed 1
+    python -m tests fuzz-config --lines 1000000 --seed 1
 """
 
 import argparse
@@ -268,7 +268,3 @@ def main() -> None:
     if problem is not None:
         sys.exit(f"seed {options.seed}: {problem}")
     print(f"{options.lines:,} lines from seed {options.seed}: no differences from redis-server")
-
-
-if __name__ == "__main__":
-    main()

@@ -21,7 +21,7 @@ MEMORY_MAX: Final = 4 << 30
 class ChildSearch:
     """A fuzzer that runs in a child process; `run` consumes the seeds one by one."""
 
-    module: str
+    name: str  # for `python -m tests`
     calls_per_seed: int
     silence_max_s: int  # a child that spends this long on one seed has hung
     run: Callable[[Iterator[int]], None]
@@ -29,7 +29,7 @@ class ChildSearch:
     def search(self, first: int, calls: int) -> str | None:
         """Make `calls` calls, starting at seed `first`; describe the failure, if any."""
         last = first + max(calls // self.calls_per_seed, 1)
-        command = [sys.executable, "-m", self.module, "--child", str(first), str(last)]
+        command = [sys.executable, "-m", "tests", self.name, "--child", str(first), str(last)]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
             assert child.stdout is not None
             seed = b""

@@ -3,7 +3,7 @@
 Scripts generated from a seed call every reachable function, with odd arguments and with the results
 of earlier calls. They run in a child process, which kills any script that runs too long.
 
-    python -m tests.fuzz.scripts_search --calls 1000000 --seed 1
+    python -m tests fuzz-scripts --calls 1000000 --seed 1
 """
 
 import random
@@ -117,7 +117,8 @@ def run_scripts(seeds: Iterator[int]) -> None:
             sys.exit("scripts no longer run")
 
 
-SEARCH: Final = ChildSearch("tests.fuzz.scripts_search", CALLS_PER_SCRIPT, 120, run_scripts)
+SEARCH: Final = ChildSearch("fuzz-scripts", CALLS_PER_SCRIPT, 120, run_scripts)
 
-if __name__ == "__main__":
+
+def main() -> None:
     SEARCH.main(__doc__)

@@ -78,3 +78,18 @@ def value_of(response: httpx.Response) -> Any:
     """Return the key's value from a successful response."""
     assert response.status_code == 200, response.text
     return json.loads(response.content)["value"]
+
+
+def status_at(port, path="/openapi.json", password=""):
+    """Return the HTTP status; 0 if the connection fails."""
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}")
+    if password:
+        request.add_header("Authorization", f"Bearer {password}")
+    try:
+        with urllib.request.urlopen(request, timeout=5) as response:
+            json.load(response)
+            return response.status
+    except urllib.error.HTTPError as error:
+        return error.code
+    except OSError:
+        return 0

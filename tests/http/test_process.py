@@ -2,36 +2,18 @@
 
 import contextlib
 import http.client
-import json
 import os
 import resource
-import urllib.error
-import urllib.request
 
 import pytest
 import redis
 
-from tests.harness.http_server import HttpServer
+from tests.harness.http_server import HttpServer, status_at
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
-
-
-def status_at(port, path="/openapi.json", password=""):
-    """Return the HTTP status; 0 if the connection fails."""
-    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}")
-    if password:
-        request.add_header("Authorization", f"Bearer {password}")
-    try:
-        with urllib.request.urlopen(request, timeout=5) as response:
-            json.load(response)
-            return response.status
-    except urllib.error.HTTPError as error:
-        return error.code
-    except OSError:
-        return 0
 
 
 def test_a_server_without_http_imports_no_http_modules(tmp_path, monkeypatch):

@@ -5,8 +5,7 @@ from pathlib import Path
 import pytest
 
 from respkv.keyspace.slots import slot_of
-from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_replace import node_id, wipe
+from tests.cluster.membership.admin import node_id, wait_for_log, wipe
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess

@@ -1,10 +1,9 @@
 """Corruption corpus: any bit flip or truncation of a sealed WAL is either harmless or refused.
 
-`python -m tests.log.corpus` truncates every file at every byte, flips every bit, and salvages each
+`python -m tests corrupt-wal` truncates every file at every byte, flips every bit, and salvages each
 log that is refused; the tests run samples. Rule 4 in respkv/log/DESIGN.md defines the outcomes.
 """
 
-import sys
 import time
 from collections import Counter
 from collections.abc import Iterable
@@ -199,7 +198,3 @@ def main() -> int:
             print(f"  {outcome:<32} {count:>8,}")
     print(f"{failed} wrong, {time.monotonic() - started:.0f} s")
     return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""Samples of the corruption corpus; `python -m tests.log.corpus` runs all of it."""
+"""Samples of the corruption corpus; `python -m tests corrupt-wal` runs all of it."""
 
 import pytest
 

@@ -11,20 +11,9 @@ from respkv.errors import InvariantViolation
 from respkv.log.damage import LogDamaged
 from respkv.log.files import DirectoryLocked, join
 from respkv.log.spares import DiskFull
-from respkv.log.wal import Wal
 from respkv.simulation.faulty_disk import FaultyDisk
+from tests.log.small_wal import DIRECTORY, SEGMENT_BYTES, entry, open_wal
 from tests.log.spares import fill_spares
-
-SEGMENT_BYTES = 4096
-DIRECTORY = "data"
-
-
-def open_wal(disk: FaultyDisk) -> Wal:
-    return Wal.open(disk, DIRECTORY, SEGMENT_BYTES)
-
-
-def entry(index: int, term: int = 1) -> Entry:
-    return Entry(term, index, 1000 + index, b"payload %d " % index * 20)
 
 
 def test_a_torn_batch_among_unsynced_ones_is_discarded_and_not_reported_as_damage() -> None:

@@ -1,6 +1,6 @@
 """Feeds the file readers mutations of real files. They must read or refuse each, in bounded memory.
 
-python -m tests.migration.fuzz --cases 1000000
+python -m tests fuzz-import --cases 1000000
 """
 
 import argparse
@@ -91,7 +91,3 @@ def main() -> None:
             samples += samples_of(source)
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
     print(dict(search(samples, options.seed, options.cases)))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """Live imports under load, while the source, the tool and respkv's leader are killed in turn.
 
-python -m tests.migration.rounds --count 24
+python -m tests migration-rounds --count 24
 
 Each round takes the next pair of a source and a mode of respkv, and ends with a cut-over. Both
 sides must then be equal. The data goes back by `respkv export`, and must be equal again.
@@ -129,7 +129,3 @@ def main() -> None:
         print(f"{number}: {kind}{' cluster' * is_sharded} into {mode}: ", end="", flush=True)
         with tempfile.TemporaryDirectory() as home, ExitStack() as resources:
             print(Round(Path(home), resources, kind, is_sharded, mode).run(number, FAULTS))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,8 +1,5 @@
 """Compares the node's own commands byte for byte with redis-server 7.0.15, over sockets."""
 
-import contextlib
-import re
-from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -14,72 +11,11 @@ import respkv.node.commands  # noqa: F401  (declares all commands)
 from respkv.commands.introspection.describe import find
 from tests.commands.newer.versions import is_changed
 from tests.commands.prose import without_prose
-from tests.commands.reference import Reference, split
+from tests.commands.reference import split
 from tests.harness.client import BytesClient
-from tests.harness.process import ServerProcess
+from tests.node.sessions import SCRIPTS, Sockets, play
 
 pytestmark = pytest.mark.system
-
-Sockets = tuple[Path, Path]
-SCRIPTS = [
-    script
-    for name in ("node_scripts.txt", "users_scripts.txt")
-    for script in (Path(__file__).parent / name).read_text().split("\n\n")
-]
-
-
-@pytest.fixture(scope="module")
-def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Sockets]:
-    """The Unix sockets of redis-server and respkv."""
-    directory = tmp_path_factory.mktemp("pair")
-    reference = Reference(directory)
-    with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
-        paths = directory / "redis.sock", directory / "ours.sock"
-        # Raise the client ids, so that they differ from other numbers in replies
-        for path in 20 * paths:
-            BytesClient(path).close()
-        yield paths
-    reference.close()
-
-
-def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tuple[str, bytes]]:
-    """Run each `connection> command` line and return the replies; lines with # are comments.
-
-    PUSHES returns the messages pushed to the connection. $ID is the id of the first connection, and
-    $FREE is an unused id.
-    """
-    replies: list[tuple[str, bytes]] = []
-    with contextlib.ExitStack() as stack:
-        connections: dict[str, BytesClient] = {}
-
-        def connect(name: str) -> BytesClient:
-            connection = connections[name] = open_one()
-            stack.callback(connection.close)
-            if resp == 3:
-                connection.call([b"HELLO", b"3"])
-            return connection
-
-        first = connect("1")
-        first.call([b"FLUSHALL"])
-        number = int(first.call([b"CLIENT", b"ID"])[1:])
-        for line in script.strip().splitlines():
-            if line.startswith("#"):
-                continue
-            name, _, text = line.partition("> ")
-            connection = connections.get(name.strip()) or connect(name.strip())
-            argv = split(text.replace("$ID", str(number)).replace("$FREE", str(number + 1000)))
-            if text == "PUSHES":
-                reply = b""
-                answer = connection.call([b"PING"])
-                while answer != b"+PONG\r\n":
-                    reply += answer
-                    answer = connection.reply()
-            else:
-                reply = without_prose(connection.call(argv))
-            if "CLIENT" in script:
-                reply = re.sub(rb"(?<![$*~>])\b%d\b" % number, b"<ID>", reply)
-            replies.append((line, reply))
-    return replies
 
 
 def compare(sockets: Sockets, script: str, resp: int) -> None:

@@ -12,7 +12,7 @@ import redis
 
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
-from tests.node_client.test_node_client import HERE
+from tests.node_client.scripts import HERE
 
 pytestmark = pytest.mark.ecosystem
 

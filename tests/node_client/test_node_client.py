@@ -10,10 +10,9 @@ from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import TlsServer
+from tests.node_client.scripts import HERE, run_script
 
 pytestmark = pytest.mark.ecosystem
-
-HERE = Path(__file__).parent
 
 
 @pytest.mark.parametrize("resp", [2, 3])
@@ -78,15 +77,3 @@ def test_cluster_clients_follow_leadership_transfers_and_survive_a_failover(
 
 def run_client(name: str, *arguments: int | str) -> None:
     run_script(HERE / name, *arguments)
-
-
-def run_script(script: Path, *arguments: int | str) -> None:
-    """Run a script with node; fail with its output if it fails."""
-    run = subprocess.run(
-        ["node", str(script), *map(str, arguments)],
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
-    assert run.returncode == 0, run.stdout + run.stderr

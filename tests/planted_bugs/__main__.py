@@ -61,7 +61,7 @@ def find_catches(bug: PlantedBug, seeds: int, catches: int) -> list[Catch]:
     if bug.test:
         command = ["pytest", "-q", "-p", "no:cacheprovider", bug.test]
     else:
-        command = [GRAY if bug.scenario else bug.simulation, "--jobs", "1"]
+        command = [*(GRAY if bug.scenario else bug.simulation).split(), "--jobs", "1"]
         command += ["--seeds", f"1..{seeds}", "--failures", f"{catches}"]
         if bug.scenario:
             command += ["--scenario", bug.scenario]

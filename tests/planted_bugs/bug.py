@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-GROWTH = "tests.simulation.growth"
+GROWTH = "tests growth"
 GRAY = "tests.simulation.gray"
-REVOKING = "tests.simulation.revoking"
+REVOKING = "tests revoking"
 
 # Exceptions that point to a replacement text that no longer fits the source around it.
 _CODING_ERROR = re.compile(
@@ -34,7 +34,7 @@ class PlantedBug:
     elsewhere: tuple[str, str, str] | None = None  # file, old, new: disables a second safeguard
     profile: str = ""  # run only the seeds of this fault profile, to save time
     share: str = ""  # run only the seeds of this share of each profile
-    simulation: str = "tests.simulation"  # the module that runs the seeds
+    simulation: str = "tests.simulation"  # what follows `python -m` to run the seeds
     scenario: str = ""  # run the seeds of this scenario of `GRAY` instead
     test: str = ""  # a pytest id that must fail; used instead of seeds
     expected_error: str = ""  # an exception that `coding_error` accepts as this bug's real symptom

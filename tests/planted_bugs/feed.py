@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_FEED = "tests.feed.simulation"
+_FEED = "tests feed"
 
 BUGS = [
     PlantedBug(

@@ -7,7 +7,7 @@ BUGS = [
         "packing forgets a set's high-water mark",
         "keyspace/packed/set.py",
         [("_packed(members, set_.peak_entries, ", "_packed(members, len(members), ")],
-        simulation="tests.simulation.data",
+        simulation="tests data",
     ),
     PlantedBug(
         "packed value is changed after it was unpacked",

@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_RETRIES = "tests.simulation.retries"
+_RETRIES = "tests retries"
 
 BUGS = [
     PlantedBug(

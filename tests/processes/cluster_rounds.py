@@ -2,7 +2,7 @@
 
 Transactions on one slot are also checked for cycles (`tests/simulation/checkers/appends.py`).
 
-python -m tests.processes.cluster_rounds --rounds 200 [--seed N] [--writers 64]
+python -m tests cluster-rounds --rounds 200 [--seed N] [--writers 64]
     [--lossy [--without-fdatasync]]
 
 Each round injects one fault while the writers continue, heals it, and reads every key. A new
@@ -15,7 +15,6 @@ import argparse
 import asyncio
 import logging
 import random
-import sys
 import tempfile
 import time
 from collections import Counter
@@ -182,9 +181,7 @@ def _by_fault(done: list[Round]) -> list[str]:
 
 def main() -> int:
     """Print the table; return 1 if a round found an error."""
-    parser = argparse.ArgumentParser(
-        prog="python -m tests.processes.cluster_rounds", description=__doc__
-    )
+    parser = argparse.ArgumentParser(prog="python -m tests cluster-rounds", description=__doc__)
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--writers", type=int, default=64)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
@@ -231,7 +228,3 @@ def main() -> int:
     if options.report is not None:
         write_report(options.report, parser.prog, "Faults on three nodes under load", lines)
     return int(bool(done[-1].errors))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

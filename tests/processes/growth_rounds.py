@@ -1,48 +1,36 @@
 """Adds and removes a node under load while nodes are killed; no acknowledged write may be lost.
 
-python -m tests.processes.growth_rounds --rounds 50 [--seed N] [--writers 16]
+python -m tests growth-rounds --rounds 50 [--seed N] [--writers 16]
 
 The checks are those of `cluster_rounds`.
 """
 
-import argparse
 import asyncio
 import itertools
 import random
-import shutil
-import subprocess
-import sys
-import tempfile
 from collections.abc import Callable
-from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import LocalCluster, LocalNode
-from tests.processes.cluster_rounds import Round, Rounds
+from tests.cluster.membership.admin import node_id
+from tests.harness.local_cluster import LocalNode
 from tests.processes.faults import Fault, FaultContext
-from tests.processes.replace_rounds import PARTITIONS, REPLACED_BY_SECONDS, logged, node_id
+from tests.processes.membership import logged, output_of, run_from_command_line, start_admin_command
 
 MOVING_SECONDS: Final = 1.0  # the fault comes within this time of the request
 
 _numbers = itertools.count(1)
 
 
-def _start_admin_command(contact: LocalNode, *words: str) -> "subprocess.Popen[str]":
-    command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(contact.port)]
-    command += ["--timeout", str(REPLACED_BY_SECONDS)]
-    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-
 async def _finish(contact: LocalNode, words: tuple[str, ...], fault: Callable[[], None]) -> None:
     """Run an admin command during a fault; retry it once if the fault made it fail."""
-    command = _start_admin_command(contact, *words)
+    command = start_admin_command(contact, *words)
     await asyncio.sleep(MOVING_SECONDS * random.random())
     await asyncio.to_thread(fault)
-    shown, _ = await asyncio.to_thread(command.communicate, timeout=REPLACED_BY_SECONDS + 10)
+    shown = await output_of(command)
     if command.returncode != 0:
         await asyncio.to_thread(contact.wait_ready)
-        command = _start_admin_command(contact, *words)
-        again, _ = await asyncio.to_thread(command.communicate, timeout=REPLACED_BY_SECONDS + 10)
+        command = start_admin_command(contact, *words)
+        again = await output_of(command)
         if command.returncode != 0:
             raise RuntimeError(f"respkv cluster {' '.join(words)}: {shown}, then {again}")
 
@@ -99,44 +87,5 @@ async def kill_member(context: FaultContext) -> None:
 FAULTS: Final[list[Fault]] = [kill_member, kill_joining_node, kill_member, no_fault]
 
 
-def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
-    """Run the rounds; stop after the first round with errors."""
-    done: list[Round] = []
-    with LocalCluster(
-        directory, "--cluster-partitions", PARTITIONS, default_timeout=True
-    ) as local_cluster:
-        cluster = Rounds(local_cluster, writers, seed, "plain")
-        for number in range(1, rounds + 1):
-            done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))
-            if show:
-                print(done[-1], flush=True)
-            if done[-1].errors:
-                break
-    return done
-
-
 def main() -> int:
-    """Print the table; return 1 if a round found an error."""
-    parser = argparse.ArgumentParser(
-        prog="python -m tests.processes.growth_rounds", description=__doc__
-    )
-    parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--writers", type=int, default=16)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
-    options = parser.parse_args()
-    directory = Path(tempfile.mkdtemp(prefix="respkv-growth-"))
-    print(f"seed {options.seed}; if a round fails, the logs stay in {directory}\n{Round.HEAD}")
-    done = run(directory, options.rounds, options.seed, options.writers, show=True)
-    if not done[-1].errors:
-        shutil.rmtree(directory)
-    for round_ in done:
-        for error in round_.errors:
-            print(error)
-    total = sum(round_.acknowledged for round_ in done)
-    lost = sum(round_.lost for round_ in done)
-    print(f"{len(done)} rounds, {total} acknowledged, {lost} keys lost")
-    return int(any(round_.errors for round_ in done))
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    return run_from_command_line(FAULTS)

@@ -1,6 +1,6 @@
 """Kills, stops, pauses and starts nodes at random, and checks that a majority always recovers.
 
-python -m tests.processes.liveness_rounds --rounds 50 [--seed N]
+python -m tests liveness-rounds --rounds 50 [--seed N]
 
 A round is twenty random steps on a new cluster of three nodes with 2 or 4 partitions. After each
 healing, all running nodes must agree on the leaders of all slots, and must accept writes.
@@ -8,7 +8,6 @@ healing, all running nodes must agree on the leaders of all slots, and must acce
 
 import argparse
 import random
-import sys
 import tempfile
 from pathlib import Path
 from typing import Final
@@ -102,7 +101,3 @@ def main() -> int:
             done = run(Path(directory), seed)
         print(f"seed {seed}: agreed {done.count('heal')} times in {len(done)} steps", flush=True)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

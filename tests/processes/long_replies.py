@@ -1,6 +1,6 @@
 """Runs KEYS * in a loop under write load, which must cause no election and no long stall.
 
-python -m tests.processes.long_replies [--keys 1000000] [--seconds 30] [--writers 32]
+python -m tests long-replies [--keys 1000000] [--seconds 30] [--writers 32]
     [--partitions 32]
 
 The writers and the KEYS client are separate processes, so neither waits for the other's parsing.
@@ -10,7 +10,6 @@ import argparse
 import asyncio
 import multiprocessing
 import re
-import sys
 import tempfile
 import time
 from dataclasses import dataclass
@@ -161,7 +160,3 @@ def main() -> int:
         f"{measured.elections} elections"
     )
     return 1 if measured.elections else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,6 +1,6 @@
 """Checks that the directories and backups of releases restore and open intact, and can then grow.
 
-python -m tests.processes.released_directories [VERSION ...]
+python -m tests released-directories [VERSION ...]
 
 The archives are in tests/releases/fixtures. Each holds one folder: `one` of a standalone server,
 `three` of a `respkv dev-cluster`, or `backup`.
@@ -151,7 +151,3 @@ def main() -> None:
             if not archive.is_backup:
                 (check_one if archive.mode == "standalone" else check_three)(archive, folder)
         print("intact", flush=True)
-
-
-if __name__ == "__main__":
-    main()

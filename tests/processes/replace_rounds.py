@@ -1,56 +1,27 @@
 """Replaces nodes that lose their data under load; no acknowledged write may be lost.
 
-python -m tests.processes.replace_rounds --rounds 10 [--seed N] [--writers 16]
+python -m tests replace-rounds --rounds 10 [--seed N] [--writers 16]
 
 In each round, one node is wiped or finds its log damaged. It restarts empty and is readmitted with
 `respkv cluster replace`, sometimes during a second fault. The checks are those of `cluster_rounds`.
 """
 
-import argparse
 import asyncio
-import random
 import shutil
 import subprocess
-import sys
-import tempfile
-from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import LocalCluster, LocalNode
-from tests.processes.cluster_rounds import Round, Rounds
+from tests.cluster.membership.admin import node_id
+from tests.harness.local_cluster import LocalNode
 from tests.processes.faults import Fault, FaultContext
+from tests.processes.membership import logged, output_of, run_from_command_line, start_admin_command
 
-REPLACED_BY_SECONDS: Final = 120.0
-LOGGED_BY_SECONDS: Final = 30.0
 COPYING_SECONDS: Final = 0.4  # the second fault comes within this time of the replacement
 SAVED_BY_SECONDS: Final = 150.0
-PARTITIONS: Final = "8"  # each starts its own process for a snapshot
-
-
-def node_id(node: LocalNode) -> str:
-    """Return the id under which a node runs."""
-    found = node.call("CLUSTER", "MYID")
-    assert isinstance(found, bytes)
-    return found.decode()
-
-
-def start_replace_command(
-    contact: LocalNode, old_id: str, *options: str
-) -> "subprocess.Popen[str]":
-    """Start `respkv cluster replace`."""
-    command = [sys.executable, "-m", "respkv", "cluster", "replace", old_id]
-    command += ["--port", str(contact.port), "--timeout", str(REPLACED_BY_SECONDS), *options]
-    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-
-async def logged(node: LocalNode, text: str) -> None:
-    async with asyncio.timeout(LOGGED_BY_SECONDS):
-        while text not in node.log_text():
-            await asyncio.sleep(0.02)
 
 
 async def _finish(command: "subprocess.Popen[str]") -> None:
-    shown, _ = await asyncio.to_thread(command.communicate, timeout=REPLACED_BY_SECONDS + 10)
+    shown = await output_of(command)
     if command.returncode != 0:
         raise RuntimeError(f"respkv cluster replace: {shown}")
 
@@ -74,7 +45,7 @@ async def _lose(context: FaultContext) -> tuple[LocalNode, list[LocalNode], str]
 async def lose_everything(context: FaultContext) -> None:
     """Wipe a node, and replace it."""
     lost, others, old_id = await _lose(context)
-    await _finish(start_replace_command(others[0], old_id))
+    await _finish(start_admin_command(others[0], "replace", old_id))
     await asyncio.to_thread(lost.wait_ready)
 
 
@@ -96,7 +67,7 @@ async def damage_log(context: FaultContext) -> None:
     node.launch()
     await logged(node, f"respkv cluster replace {old_id} --with ")
     other = next(other for other in context.nodes if other is not node)
-    await _finish(start_replace_command(other, old_id))
+    await _finish(start_admin_command(other, "replace", old_id))
     await asyncio.to_thread(node.wait_ready)
 
 
@@ -105,7 +76,7 @@ async def _begin_replacement(
 ) -> tuple[LocalNode, list[LocalNode], "subprocess.Popen[str]"]:
     """Return a replacement that is catching up, the other nodes, and the running command."""
     lost, others, old_id = await _lose(context)
-    command = start_replace_command(others[0], old_id)
+    command = start_admin_command(others[0], "replace", old_id)
     await logged(others[1], f"node {old_id} was replaced by node ")
     await asyncio.sleep(context.rng.random() * COPYING_SECONDS)
     return lost, others, command
@@ -129,7 +100,7 @@ async def lose_replacement(context: FaultContext) -> None:
     shutil.rmtree(replacement.directory)
     replacement.launch()
     await logged(replacement, f"respkv cluster replace {second_id} --with ")
-    await _finish(start_replace_command(others[0], second_id))
+    await _finish(start_admin_command(others[0], "replace", second_id))
     await _finish(command)
     await asyncio.to_thread(replacement.wait_ready)
 
@@ -138,7 +109,7 @@ async def kill_leader_meanwhile(context: FaultContext) -> None:
     """Kill another node while the replacement is a learner, so the quorum is lost for a while."""
     lost, others, old_id = await _lose(context)
     contact, killed = others
-    command = start_replace_command(contact, old_id)
+    command = start_admin_command(contact, "replace", old_id)
     await asyncio.sleep(context.rng.random() * 2 * COPYING_SECONDS)
     killed.kill()
     killed.launch()
@@ -152,40 +123,5 @@ FAULTS: Final[list[Fault]] = [
 ]  # fmt: skip
 
 
-def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
-    """Run the rounds; stop after the first round with errors."""
-    done: list[Round] = []
-    with LocalCluster(
-        directory, "--cluster-partitions", PARTITIONS, default_timeout=True
-    ) as local_cluster:
-        cluster = Rounds(local_cluster, writers, seed, "plain")
-        for number in range(1, rounds + 1):
-            done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))
-            if show:
-                print(done[-1], flush=True)
-            if done[-1].errors:
-                break
-    return done
-
-
 def main() -> int:
-    """Print the table; return 1 if a round found an error."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--writers", type=int, default=16)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
-    options = parser.parse_args()
-    print(f"seed {options.seed}\n{Round.HEAD}")
-    with tempfile.TemporaryDirectory() as directory:
-        done = run(Path(directory), options.rounds, options.seed, options.writers, show=True)
-    for round_ in done:
-        for error in round_.errors:
-            print(error)
-    total = sum(round_.acknowledged for round_ in done)
-    lost = sum(round_.lost for round_ in done)
-    print(f"{len(done)} rounds, {total} acknowledged, {lost} keys lost")
-    return int(any(round_.errors for round_ in done))
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    return run_from_command_line(FAULTS)

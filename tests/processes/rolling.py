@@ -1,6 +1,6 @@
 """A rolling restart of a cluster while redis-py's cluster clients write.
 
-python -m tests.processes.rolling --rounds 3 [--writers 4] [--partitions 32]
+python -m tests rolling-restart --rounds 3 [--writers 4] [--partitions 32]
 
 The clients have their default settings. Every acknowledged write is recorded and read back at the
 end. A phase's pause is its slowest command, including redirects and retries.
@@ -8,7 +8,6 @@ end. A phase's pause is its slowest command, including redirects and retries.
 
 import argparse
 import asyncio
-import sys
 import tempfile
 import threading
 import time
@@ -223,7 +222,3 @@ def main() -> int:
             str(arguments.partitions),
         )
     return result.show()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,6 +1,6 @@
 """A rolling upgrade of three released nodes under load, then a downgrade and a second upgrade.
 
-python -m tests.processes.rolling_upgrade --released VERSION [--writers 2]
+python -m tests rolling-upgrade --released VERSION [--writers 2]
 
 redis-py's cluster clients write throughout, with their default settings. After each node changes
 its version, commands of every data type run, and all nodes must hold the same data. Finally,
@@ -182,7 +182,3 @@ def main() -> int:
         released = unpack(arguments.released, Path(directory) / "released")
         result = upgrade(Path(directory), released, arguments.writers)
     return result.show()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

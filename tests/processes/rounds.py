@@ -1,6 +1,6 @@
 """Repeatedly kills a standalone server under load; every acknowledged write must survive.
 
-python -m tests.processes.rounds --rounds 20 [--lossy] [--without-fdatasync] [--seed N]
+python -m tests server-rounds --rounds 20 [--lossy] [--without-fdatasync] [--seed N]
 
 By default the server gets kill -9. With `--lossy`, the server and its children are killed on a disk
 that loses unsynced data, so the run must fail when the syncs are removed (`--without-fdatasync`).
@@ -10,7 +10,6 @@ Every second round starts a snapshot, which is in progress or just finished at t
 import argparse
 import asyncio
 import random
-import sys
 import tempfile
 import time
 from dataclasses import dataclass
@@ -113,8 +112,7 @@ def run(
             recovery_seconds = time.monotonic() - killed
             verdict = asyncio.run(judge(server.port, outcomes))
             done.append(Round(number, acknowledged, unknown, snapshot, verdict, recovery_seconds))
-            if __name__ == "__main__":
-                print(done[-1], flush=True)
+            print(done[-1], flush=True)
             if verdict != Verdict():
                 break
     return done
@@ -122,7 +120,7 @@ def run(
 
 def main() -> int:
     """Print the table; return 1 if a round found a violation."""
-    parser = argparse.ArgumentParser(prog="python -m tests.processes.rounds", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests server-rounds", description=__doc__)
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--lossy", action="store_true")
     parser.add_argument("--without-fdatasync", action="store_true", help="needs --lossy")
@@ -144,7 +142,3 @@ def main() -> int:
         lines = ["```", Round.HEAD, *map(str, done), summary, "```"]
         write_report(options.report, parser.prog, "Kills of a loaded server", lines)
     return int(any(round_.verdict != Verdict() for round_ in done))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

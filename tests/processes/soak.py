@@ -1,6 +1,6 @@
 """A long run of three real nodes, which fails unless memory and file descriptors stay flat.
 
-    python -m tests.processes.soak --minutes 60
+    python -m tests soak --minutes 60
 
 The data keeps its size, while clients connect and leave, cancel blocking calls, and send scripts
 that never repeat. Leaders are paused and killed. A restart hides leaks, so only one node is ever
@@ -13,7 +13,6 @@ import contextlib
 import itertools
 import random
 import statistics
-import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
@@ -164,7 +163,7 @@ def judge(samples: Samples) -> tuple[list[str], bool]:
 
 def main() -> int:
     """Print the table; return 1 unless every process is flat."""
-    parser = argparse.ArgumentParser(prog="python -m tests.processes.soak")
+    parser = argparse.ArgumentParser(prog="python -m tests soak")
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
@@ -183,7 +182,3 @@ def main() -> int:
     if arguments.report is not None:
         write_report(arguments.report, parser.prog, "Soak", lines)
     return 0 if all_flat and has_worked else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""A few fault rounds on three nodes; `python -m tests.processes.cluster_rounds` runs more."""
+"""A few fault rounds on three nodes; `python -m tests cluster-rounds` runs more."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""One round of random stops and starts; `python -m tests.processes.liveness_rounds` runs more."""
+"""One round of random stops and starts; `python -m tests liveness-rounds` runs more."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A rolling restart under load; `python -m tests.processes.rolling` prints the pauses."""
+"""A rolling restart under load; `python -m tests rolling-restart` prints the pauses."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A few rounds of kill -9 under load; `python -m tests.processes.rounds` runs more."""
+"""A few rounds of kill -9 under load; `python -m tests server-rounds` runs more."""
 
 from pathlib import Path
 

@@ -14,7 +14,7 @@ from respkv.replica.snapshots.builder import SnapshotBuilder
 from respkv.replica.snapshots.closed_log import ClosedLog
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.log.test_wal import DIRECTORY, entry, open_wal
+from tests.log.small_wal import DIRECTORY, entry, open_wal
 from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
 
 

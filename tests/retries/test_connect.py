@@ -24,7 +24,7 @@ from respkv.testing import Simulation, simulate
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 from tests.manual.pages import examples
-from tests.processes.leader_kills.__main__ import prove
+from tests.processes.leader_kills.rounds import prove
 from tests.retries.lossy_proxy import LossyProxy
 
 

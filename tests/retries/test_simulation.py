@@ -1,4 +1,4 @@
-"""A seed of repeating clients; `python -m tests.simulation.retries` runs more."""
+"""A seed of repeating clients; `python -m tests retries` runs more."""
 
 from tests.simulation.few_seeds import run_until_exercised
 from tests.simulation.retries import RetryingCluster

@@ -1,4 +1,6 @@
-"""Run seeds: `python -m tests.simulation --seed N | --seeds A..B [--seconds 60] [--jobs 2]`.
+"""Runs complete nodes under random faults, on simulated time, disks and network.
+
+python -m tests.simulation --seed N | --seeds A..B [--seconds 60] [--jobs 2]
 
 A failure prints the command that replays it. Ctrl-C stops the run and prints the totals so far. A
 run of many seeds also fails if some kind of fault never occurred, or if too few operations

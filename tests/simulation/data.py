@@ -1,12 +1,11 @@
 """Random commands of every data type under all faults, on nodes with different options.
 
-python -m tests.simulation.data [--seed N | --seeds A..B] [--seconds 60]
+python -m tests data [--seed N | --seeds A..B] [--seconds 60]
 
 Crashes, snapshots and leader changes occur between and within command sequences. Every few entries,
 the replicas of a partition must have the same digest, although each packs other values.
 """
 
-import sys
 from typing import Final
 
 import respkv.node.commands  # noqa: F401 - declares EVAL
@@ -132,5 +131,5 @@ class DataCluster(Cluster):
             super().run(seconds)
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.data", DataCluster, 60))
+def main() -> int:
+    return run_seeds("tests data", DataCluster, 60)

@@ -1,9 +1,7 @@
-"""Simulates scaling out and in: see `model/scaling.py`.
+"""Adds, drains and removes nodes; the replicas must end up on exactly the intended nodes.
 
-python -m tests.simulation.growth [--seed N | --seeds A..B] [--seconds 90]
+python -m tests growth [--seed N | --seeds A..B] [--seconds 90]
 """
-
-import sys
 
 from tests.simulation.model.scaling import ScalingCluster
 from tests.simulation.runs import run_seeds
@@ -19,5 +17,6 @@ SHOWN = (
     *("snapshots installed", "ok", "failed", "unknown"),
 )
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.growth", ScalingCluster, 90, SHOWN))
+
+def main() -> int:
+    return run_seeds("tests growth", ScalingCluster, 90, SHOWN)

@@ -1,13 +1,12 @@
 """Members lose their disks and are replaced one at a time, under all other faults.
 
-python -m tests.simulation.replacement [--seed N | --seeds A..B] [--seconds 90]
+python -m tests replacement [--seed N | --seeds A..B] [--seconds 90]
 
 A machine restarts with an empty disk and asks to join, and an operator runs `respkv cluster
 replace`. The next disk is lost only when no replacement is in progress, so a majority of the voters
 always holds every acknowledged write.
 """
 
-import sys
 from functools import partial
 
 from respkv.cluster.replacements import joined_node_number
@@ -103,5 +102,5 @@ class ReplacementCluster(Cluster):
                     )
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.replacement", ReplacementCluster, 90, SHOWN))
+def main() -> int:
+    return run_seeds("tests replacement", ReplacementCluster, 90, SHOWN)

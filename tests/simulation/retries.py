@@ -1,9 +1,9 @@
 """Simulates clients that repeat requests with RESPKV.ONCE, under faults and while replicas move.
 
-python -m tests.simulation.retries [--seed N | --seeds A..B] [--seconds 60]
-"""
+python -m tests retries [--seed N | --seeds A..B] [--seconds 60]
 
-import sys
+Each repeat must get the first reply, and nothing may count twice.
+"""
 
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
@@ -64,5 +64,5 @@ class RetryingCluster(ScalingCluster):
             self.clients[number] = SimulatedClient(self, number, Counter(self.world, number))
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.retries", RetryingCluster, 60, SHOWN))
+def main() -> int:
+    return run_seeds("tests retries", RetryingCluster, 60, SHOWN)

@@ -4,10 +4,9 @@ No command may run as a user if it was sent after the user's deletion was acknow
 run a function after its replacement was acknowledged. At the end, all partitions must have the same
 users and functions.
 
-python -m tests.simulation.revoking [--seed N | --seeds A..B] [--seconds 60]
+python -m tests revoking [--seed N | --seeds A..B] [--seconds 60]
 """
 
-import sys
 from typing import Any
 
 from respkv.errors import CommandError
@@ -190,5 +189,5 @@ class RevocationCluster(Cluster):
                 raise Violation(f"{key!r} was sent when its user did not exist")
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.revoking", RevocationCluster, 60, SHOWN))
+def main() -> int:
+    return run_seeds("tests revoking", RevocationCluster, 60, SHOWN)

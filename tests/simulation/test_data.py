@@ -1,4 +1,4 @@
-"""A few seeds of random commands of every type; `python -m tests.simulation.data` runs more."""
+"""A few seeds of random commands of every type; `python -m tests data` runs more."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""A few seeds of clusters that grow and shrink; `python -m tests.simulation.growth` runs more."""
+"""A few seeds of clusters that grow and shrink; `python -m tests growth` runs more."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""A few seeds with lost members; `python -m tests.simulation.replacement` runs more."""
+"""A few seeds with lost members; `python -m tests replacement` runs more."""
 
 import pytest
 

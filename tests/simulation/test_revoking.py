@@ -1,4 +1,4 @@
-"""A few seeds with a user that is deleted; `python -m tests.simulation.revoking` runs more."""
+"""A few seeds with a user that is deleted; `python -m tests revoking` runs more."""
 
 from tests.simulation.revoking import RevocationCluster
 from tests.simulation.runs import run_seed

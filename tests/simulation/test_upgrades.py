@@ -1,4 +1,4 @@
-"""A few seeds of a semantics upgrade; `python -m tests.simulation.upgrades` runs more."""
+"""A few seeds of a semantics upgrade; `python -m tests upgrades` runs more."""
 
 from collections import Counter
 

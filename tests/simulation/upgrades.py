@@ -1,12 +1,11 @@
 """A cluster that an earlier release bootstrapped is upgraded to the newest semantics.
 
-python -m tests.simulation.upgrades [--seed N | --seeds A..B] [--seconds 50]
+python -m tests upgrades [--seed N | --seeds A..B] [--seconds 50]
 
 One node receives the upgrade under all faults, and announces it to the others. Replicas must stay
 identical before, during and after the upgrade.
 """
 
-import sys
 from collections.abc import Callable
 
 from respkv.cluster.join import Answer
@@ -61,5 +60,5 @@ class UpgradedCluster(DataCluster):
             node.handle(lambda: node.member.version_gate.learn(SEMANTICS))
 
 
-if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.upgrades", UpgradedCluster, 50))
+def main() -> int:
+    return run_seeds("tests upgrades", UpgradedCluster, 50)

@@ -1,6 +1,6 @@
 """Fuzzes the request parser with random and corrupted streams.
 
-`python -m tests.wire.fuzz --cases N [--seed S]`: each case is random bytes, or a valid pipeline
+`python -m tests fuzz-parser --cases N [--seed S]`: each case is random bytes, or a valid pipeline
 with some bytes changed, fed in random chunks. The parser must raise nothing but its own protocol
 error, buffer no more than the limits allow, and give the same outcome as when fed byte by byte or
 all at once.
@@ -141,7 +141,3 @@ def main() -> None:
     )
     for text, count in fuzzer.errors.most_common():
         print(f"{count:>9}  {text.decode(errors='replace')}")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,4 @@
-"""A short run of the fuzzer; `python -m tests.wire.fuzz --cases 1000000` is the long one."""
+"""A short run of the fuzzer; `python -m tests fuzz-parser --cases 1000000` is the long one."""
 
 from tests.wire.fuzz import Fuzzer
 

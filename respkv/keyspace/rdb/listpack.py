@@ -202,14 +202,6 @@ class ListpackWriter:
         return bytes(packed)
 
 
-def pack_listpack(items: list[bytes]) -> bytes:
-    """Return the listpack of these elements."""
-    writer = ListpackWriter()
-    for item in items:
-        writer.add(item)
-    return writer.finish()
-
-
 def _back_length(size: int) -> bytes:
     """Return the length of an element, to be read from its end: seven bits in each byte."""
     width = back_length_bytes(size)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from respkv.keyspace.slots import slot_of
-from tests.cluster.failover.test_catch_up import wait_for_save
+from tests.cluster.membership.admin import wait_for_save
 from tests.harness.client import Client
 from tests.harness.cluster import Node
 from tests.harness.local_cluster import LocalCluster

@@ -6,14 +6,11 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
+from tests.cluster.membership.admin import wait_for_save
+from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
-
-
-def wait_for_save(node: LocalNode) -> None:
-    wait_until(lambda: b"rdb_bgsave_in_progress:0" in node.call("INFO", "persistence"))
 
 
 def write(local_cluster: LocalCluster, commands: list[list[bytes]]) -> None:

@@ -8,15 +8,11 @@ from pathlib import Path
 import pytest
 
 from respkv.cli.probe import probe
+from tests.cluster.membership.admin import is_loading, wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
-
-
-def wait_for_log(node: LocalNode, text: str) -> None:
-    """Wait until the node's log contains `text`."""
-    wait_until(lambda: text in node.log_text(), lambda: f"{text!r} is not in:\n{node.log_text()}")
 
 
 def launch(local_cluster: LocalCluster) -> None:
@@ -26,10 +22,6 @@ def launch(local_cluster: LocalCluster) -> None:
 
 def identities(local_cluster: LocalCluster) -> list[bytes]:
     return [node.call("CLUSTER", "MYID") for node in local_cluster.nodes]
-
-
-def is_loading(node: LocalNode) -> bool:
-    return str(node.call("GET", "key")).startswith("LOADING ")
 
 
 def served_by(local_cluster: LocalCluster, node: LocalNode) -> bool:

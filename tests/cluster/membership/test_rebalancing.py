@@ -9,8 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_scaling import address, cluster_cli
+from tests.cluster.membership.admin import address, cluster_cli, wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 

@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from respkv.cluster.view import BUS_PORT_OFFSET
-from tests.cluster.membership.test_bootstrap import is_loading, wait_for_log
+from tests.cluster.membership.admin import is_loading, node_id, wait_for_log, wipe
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -19,12 +19,6 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 pytestmark = pytest.mark.system
 
 REPLACED_BY_SECONDS = 120
-
-
-def node_id(node: LocalNode) -> str:
-    found = node.call("CLUSTER", "MYID")
-    assert isinstance(found, bytes)
-    return found.decode()
 
 
 def replace(asked: LocalNode, old_id: str, *options: str) -> subprocess.CompletedProcess[str]:
@@ -47,11 +41,6 @@ def write_keys(local_cluster: LocalCluster, name: str) -> list[bytes]:
 def assert_keys_exist(local_cluster: LocalCluster, keys: list[bytes]) -> None:
     for key in keys:
         assert local_cluster.at_leader(b"GET", key) == key
-
-
-def wipe(node: LocalNode) -> None:
-    node.kill()
-    shutil.rmtree(node.directory)
 
 
 def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path) -> None:

@@ -12,8 +12,7 @@ from respkv.cluster.runs import RUNS_MAX, Position, is_rolled_back
 from respkv.node.cluster.rollback_guard import FILE
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.machine import DIRECTORY
-from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_scaling import cluster_cli
+from tests.cluster.membership.admin import cluster_cli, wait_for_log
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

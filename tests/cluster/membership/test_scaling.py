@@ -1,7 +1,5 @@
 """Nodes join and leave clusters of real processes while clients keep writing."""
 
-import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,21 +9,11 @@ import hiredis
 import pytest
 import redis
 
-from tests.cluster.membership.test_bootstrap import wait_for_log
+from tests.cluster.membership.admin import address, cluster_cli, wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-
-
-def cluster_cli(asked: ServerProcess, *words: str) -> "subprocess.CompletedProcess[str]":
-    """Run `respkv cluster` against a running node."""
-    command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(asked.port)]
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-
-
-def address(node: ServerProcess) -> str:
-    return f"127.0.0.1:{node.port}"
 
 
 @contextmanager

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.replacements import MemberList, Replacement, joined_node_number
 from respkv.cluster.ring import RingNode, partitions_for, place
 from respkv.cluster.topology import (
@@ -18,29 +18,7 @@ from respkv.cluster.topology import (
     first_topology,
 )
 from respkv.errors import CommandError
-
-PARTITIONS = 16
-
-
-def member(number: int, zone: str = "") -> Member:
-    return Member(f"{number:040x}", "", 7000 + number, 17000 + number, zone, f"h{number}")
-
-
-def topology_of(
-    nodes: int, zones: int = 0, replicas: int = 3, partitions: int = PARTITIONS
-) -> Topology:
-    members = [member(number, f"z{number % zones}" if zones else "") for number in range(nodes)]
-    initial = InitialCluster("c", partitions, replicas, members)
-    return first_topology(initial, MemberList(initial, []), list(range(1, min(nodes, 3) + 1)))
-
-
-def move_all(topology: Topology) -> None:
-    """Complete all moves: leaders report the target voters, and released replicas are deleted."""
-    for each in topology.placements.values():
-        each.apply_report(each.config_epoch + 10, each.target(), list(topology.members))
-        for number, released in list(each.others.items()):
-            each.apply_deletion(number, released)
-    topology.finish_removals()
+from tests.cluster.membership.topologies import PARTITIONS, member, move_all, topology_of
 
 
 def test_a_topology_round_trips_through_its_encoding() -> None:

@@ -1,6 +1,6 @@
 """The version gate: `respkv cluster upgrade` enables new semantics in an older cluster.
 
-`python -m tests.processes.rolling_upgrade` tests the same with nodes of a released version.
+`python -m tests rolling-upgrade` tests the same with nodes of a released version.
 """
 
 import json

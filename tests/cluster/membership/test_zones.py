@@ -9,7 +9,7 @@ from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import MemberList
 from respkv.cluster.ring import RingNode, place
 from respkv.cluster.topology import METADATA, Topology, first_topology, founders_of
-from tests.cluster.membership.test_topology import member, move_all
+from tests.cluster.membership.topologies import member, move_all
 
 
 def new_member(rng: random.Random, zone: str) -> Member:

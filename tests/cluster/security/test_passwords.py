@@ -8,7 +8,7 @@ import pytest
 
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED, join_refusal
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.cluster.membership.test_scaling import address, cluster_cli
+from tests.cluster.membership.admin import address, cluster_cli
 from tests.harness.client import InlineClient
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.membership.test_bootstrap import wait_for_log
+from tests.cluster.membership.admin import wait_for_log
 from tests.cluster.tls import TlsCluster, tls_options
 from tests.harness.certificates import Authority
 from tests.harness.local_cluster import LocalNode

@@ -10,11 +10,11 @@ from respkv.acl.user import hash_of
 from respkv.simulation.machine import DIRECTORY
 from tests.cluster.settings.nodes import KINDS, call, replace, restart, values
 from tests.harness.client import InlineClient
+from tests.harness.http_server import status_at
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
-from tests.http.test_process import status_at
 
 
 @pytest.fixture(params=KINDS)

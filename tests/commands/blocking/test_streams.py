@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.commands.blocking.test_lists import play, wait_until_blocked
+from tests.commands.blocking.sessions import play, wait_until_blocked
 from tests.commands.reference import Reference, Served
 
 CASES = {

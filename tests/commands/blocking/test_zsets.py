@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.commands.blocking.test_lists import play
+from tests.commands.blocking.sessions import play
 from tests.commands.reference import Reference, Served
 
 CASES = {

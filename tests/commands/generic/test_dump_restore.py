@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from respkv.errors import BadDataFormat, BadPayload
 from respkv.keyspace.rdb.containers import value_of
-from respkv.keyspace.rdb.listpack import listpack_items, pack_listpack
+from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.lzf import decompress
 from respkv.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
 from respkv.keyspace.rdb.payload import body_bytes, seal
@@ -17,6 +17,7 @@ from respkv.keyspace.rdb.primitives import pack_length
 from respkv.keyspace.rdb.values import load_value
 from tests.commands.comparison import comparable, parse, replies_test, shared
 from tests.commands.reference import Ours, Reference, Served, split
+from tests.keyspace.listpacks import pack_listpack
 
 READERS = {
     b"+string": [b"GET"],

@@ -24,7 +24,7 @@ from tests.commands.replicated.differences import ADJUSTED, LEFT_OUT, ON_ONE_NOD
 from tests.commands.replicated.group import Group
 from tests.commands.test_every_command import is_deterministic, redis_reply
 from tests.node.pubsub.test_keyspace_notifications import events
-from tests.node.test_against_redis import SCRIPTS, play
+from tests.node.sessions import SCRIPTS, play
 
 pytestmark = pytest.mark.reference  # all in one tier, so that the nodes start once
 

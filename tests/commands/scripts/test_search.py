@@ -1,4 +1,4 @@
-"""A short run of the script fuzzer; `python -m tests.fuzz.scripts_search` can run for hours."""
+"""A short run of the script fuzzer; `python -m tests fuzz-scripts` can run for hours."""
 
 from tests.fuzz.scripts_search import SEARCH
 

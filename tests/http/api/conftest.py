@@ -5,10 +5,10 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
+from tests.harness.http_server import status_at
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.http.test_process import status_at
 
 ADMIN = ("admin", "secret")
 

@@ -1,6 +1,6 @@
 """Times the key browser on a standalone server with many keys.
 
-python -m tests.http.dashboard.many_keys --count 1000000
+python -m tests dashboard-keys --count 1000000
 """
 
 import argparse
@@ -65,7 +65,3 @@ def main() -> None:
             for step in browse(page, count):
                 print(f"{step}: {time.monotonic() - began:.1f} s", flush=True)
                 began = time.monotonic()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """Takes docs/dashboard.png: the overview of a dev-cluster, a little after a node was killed.
 
-python -m tests.http.dashboard.picture
+python -m tests dashboard-picture   (use an idle machine)
 """
 
 import redis
@@ -30,7 +30,3 @@ def main() -> None:
             charts = region(page, "Charts").bounding_box()
             clip = {**SIZE, "x": 0, "y": 0, "height": charts["y"] + charts["height"] + 18}
             page.screenshot(path=DOCS / "dashboard.png", clip=clip)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """Visits every page: light, dark and at phone width; directly and through nginx; in each state.
 
-    python -m tests.http.dashboard.tour [--replicated] [--screenshots FOLDER]
+    python -m tests dashboard-tour [--replicated] [--screenshots FOLDER]
 
 The cluster has a password, and its keys, values, names and slow log contain HTML. Through nginx,
 the browser logs in as a read-only ACL user.
@@ -135,7 +135,3 @@ def main() -> None:
                 page.reload()
                 for name in visit_pages(page, state):
                     _check_looks(page, f"{route}-{state}-{name}", options.screenshots)
-
-
-if __name__ == "__main__":
-    main()

@@ -11,11 +11,9 @@ import pytest
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
-from tests.node.test_against_redis import Sockets, sockets
+from tests.node.sessions import Sockets
 
 pytestmark = pytest.mark.system
-
-__all__ = ["sockets"]
 
 
 def connect(path: Path) -> contextlib.closing[BytesClient]:

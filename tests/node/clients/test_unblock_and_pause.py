@@ -9,11 +9,10 @@ import pytest
 from tests.commands.reference import split
 from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
-from tests.node.test_against_redis import Sockets, sockets
+from tests.node.sessions import Sockets
 
 pytestmark = pytest.mark.system
 
-__all__ = ["sockets"]
 
 NULL = b"*-1\r\n"
 UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"

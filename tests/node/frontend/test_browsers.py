@@ -8,11 +8,10 @@ import redis
 
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
-from tests.node.test_against_redis import Sockets, sockets
+from tests.node.sessions import Sockets
 
 pytestmark = pytest.mark.system
 
-__all__ = ["sockets"]
 
 REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page|"
 

@@ -12,11 +12,9 @@ from tests.commands.reference import Reference
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.node.test_against_redis import Sockets, sockets
+from tests.node.sessions import Sockets
 
 pytestmark = pytest.mark.system
-
-__all__ = ["sockets"]
 
 
 def stream(path: Path, pipeline: bytes) -> bytes:

@@ -13,11 +13,10 @@ import redis.asyncio
 from respkv.wire.run import encode_command
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
-from tests.node.test_against_redis import Sockets, sockets
+from tests.node.sessions import Sockets
 
 pytestmark = pytest.mark.system
 
-__all__ = ["sockets"]
 
 TIMEOUT_SECONDS = 20
 

@@ -10,7 +10,7 @@ from respkv.clock import SeededRng
 from respkv.replica.snapshots.threshold import auto_log_bytes
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.harness.process import ServerProcess
-from tests.log.test_wal import open_wal
+from tests.log.small_wal import open_wal
 
 MIB = 1 << 20
 

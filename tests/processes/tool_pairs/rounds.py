@@ -7,7 +7,6 @@ import argparse
 import os
 import random
 import subprocess
-import sys
 import tempfile
 import time
 from contextlib import ExitStack, contextmanager
@@ -217,7 +216,7 @@ def rounds(directory, has_cluster=False):
 
 def main() -> int:
     """Print a line for each seed; return 1 if any fails."""
-    parser = argparse.ArgumentParser(prog=f"python -m {__spec__.name}", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests tool-pairs", description=__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16), help="the first")
     parser.add_argument("--rounds", type=int, default=len(PAIRS), help="default: each pair once")
     parser.add_argument("--cluster", action="store_true", help="the target has three nodes")
@@ -231,7 +230,3 @@ def main() -> int:
                 status = 1
                 print(f"FAILED: {error!r}", *getattr(error, "__notes__", []), sep="\n", flush=True)
     return status
-
-
-if __name__ == "__main__":
-    sys.exit(main())

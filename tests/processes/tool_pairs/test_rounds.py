@@ -1,4 +1,4 @@
-"""A few pairs of tools; `python -m tests.processes.tool_pairs.rounds` runs all."""
+"""A few pairs of tools; `python -m tests tool-pairs` runs all."""
 
 from tests.processes.tool_pairs.rounds import rounds
 

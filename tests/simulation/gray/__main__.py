@@ -1,4 +1,7 @@
-"""Run seeds: `python -m tests.simulation.gray [--seed N | --seeds A..B] [--scenario NAME]`."""
+"""Injects one gray failure into a healthy cluster, and checks how soon it responds.
+
+python -m tests.simulation.gray [--seed N | --seeds A..B] [--scenario NAME]
+"""
 
 import sys
 import time

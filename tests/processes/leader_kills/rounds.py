@@ -1,4 +1,10 @@
-"""python -m tests.processes.leader_kills [--count KILLS] [--cluster] [--only WORKLOAD]"""
+"""Kills the leader repeatedly; retried INCRs must count once, and a feed's mirror must be equal.
+
+python -m tests leader-kills [--count KILLS] [--cluster] [--only WORKLOAD]
+
+The INCRs go through `respkv.connect`; the count of plain redis-py is printed too. The mirror is
+kept from the change feed, under calls of every write command.
+"""
 
 import argparse
 import tempfile
@@ -35,7 +41,3 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         names = options.only or list(WORKLOADS)
         print(*prove(Path(directory), names, options.count, options.cluster), sep="\n")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,0 +1,16 @@
+"""Opens a WAL, and makes entries for it."""
+
+from respkv.entry import Entry
+from respkv.log.wal import Wal
+from respkv.simulation.faulty_disk import FaultyDisk
+
+SEGMENT_BYTES = 4096
+DIRECTORY = "data"
+
+
+def open_wal(disk: FaultyDisk) -> Wal:
+    return Wal.open(disk, DIRECTORY, SEGMENT_BYTES)
+
+
+def entry(index: int, term: int = 1) -> Entry:
+    return Entry(term, index, 1000 + index, b"payload %d " % index * 20)
