@@ -9,7 +9,7 @@ and limits are those of redis-server 7.0 (networking.c).
 
 from typing import Final
 
-from respkv.errors import ProtocolError
+from respkv.errors import BadSyntax, ProtocolError
 from respkv.wire.digits import COMPILED
 from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, parse_with_hiredis
 from respkv.wire.inline import INLINE_BYTES_MAX, parse_inline, split_inline
@@ -223,6 +223,19 @@ class RequestParser:
             raise ProtocolError(too_long)
         self._searched = end if end >= 0 else len(rest)
         return end if end + 1 < len(rest) else -1
+
+
+def parse_batch(commands: bytes) -> list[Run]:
+    """Parse the commands that one argument of another command holds.
+
+    Raises:
+        BadSyntax: one is malformed, or the last one is incomplete.
+    """
+    parser = RequestParser(len(commands))
+    runs = parser.feed(commands)
+    if parser.error is not None or parser.buffered_bytes:
+        raise BadSyntax
+    return runs
 
 
 def _copy(source: bytearray, start: int, end: int) -> bytes:

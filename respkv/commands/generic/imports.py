@@ -3,27 +3,22 @@
 The first argument of each subcommand is any key of the partition. It only routes the command.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.tool_commands import ToolCommand
 from respkv.commands.table import (
-    ADMIN,
     CONNECTION,
     DENYOOM,
     FREES,
     INTERNAL,
-    NO_MULTI,
-    NOSCRIPT,
     READONLY,
     SPECULATIVE,
     WRITE,
     Argv,
     Command,
-    HandlerT,
-    command,
-    container,
     keys_of,
     resolve,
 )
@@ -34,24 +29,14 @@ from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, 
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.semantics import FENCING_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
-from respkv.wire.request import RequestParser
+from respkv.wire.request import parse_batch
 from respkv.wire.run import Run
 
 CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
 POSITION_ERROR: Final = b"POSITION the import is at another position"
 _NOT_EMPTY: Final = b"NOTEMPTY an import cannot begin in a partition that has keys"
-_FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 
-container("RESPKV.IMPORT", group="server", flags=_FLAGS)
-
-
-def _subcommand(
-    name: str, arity: int, flags: int, since: int = NEWER_COMMANDS_SEMANTICS
-) -> Callable[[HandlerT], HandlerT]:
-    return command(
-        name=f"RESPKV.IMPORT|{name}", arity=arity, flags=_FLAGS | flags, group="server",
-        keys=(2, 2, 1), access="not_key", since=since,
-    )  # fmt: skip
+_subcommand: Final = ToolCommand("RESPKV.IMPORT", NEWER_COMMANDS_SEMANTICS).subcommand
 
 
 @_subcommand("STATE", 3, READONLY)
@@ -108,10 +93,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
     name, old, new, commands = argv[3:]
     if _is_repeat(keyspace, name, old, new):
         return OK
-    parser = RequestParser(len(commands))
-    runs = parser.feed(commands)
-    if parser.error is not None or parser.buffered_bytes:
-        raise BadSyntax
+    runs = parse_batch(commands)
     imports, db, now_ms = keyspace.imports, keyspace.db_index, keyspace.now_ms
     may_block, keyspace.context.may_block = keyspace.context.may_block, False
     imports.positions[name] = old + FAILED

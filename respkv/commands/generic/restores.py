@@ -3,23 +3,16 @@
 The first argument of each subcommand is a key of the partition. Every subcommand may be repeated.
 """
 
-from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.tool_commands import ToolCommand
 from respkv.commands.table import (
-    ADMIN,
     DENYOOM,
     FREES,
-    INTERNAL,
-    NO_MULTI,
-    NOSCRIPT,
     READONLY,
     WRITE,
     Argv,
-    HandlerT,
-    command,
-    container,
     resolve,
 )
 from respkv.errors import (
@@ -35,9 +28,8 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.restore import FINISHED, TEMPORARY_PREFIX, RestoreState
 from respkv.semantics import RESTORE_SEMANTICS
 from respkv.wire.reply import OK, Reply
-from respkv.wire.request import RequestParser
+from respkv.wire.request import parse_batch
 
-_FLAGS: Final = INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 _SUPERSEDED: Final = b"FENCED another respkv restore has taken over the target"
 _IMPORTING: Final = (
     b"FENCED the target holds an unfinished import: complete it, or end it with respkv import "
@@ -49,14 +41,7 @@ _CREATED_AT: Final = {
     b"RENAMENX": 2, b"APPEND": 0, b"HSETEX": 0, b"XADD": 0, b"XSETID": 0, b"PEXPIREAT": 0, b"DEL": 0,
 }  # fmt: skip
 
-container("RESPKV.RESTORE", group="server", flags=_FLAGS)
-
-
-def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
-    return command(
-        name=f"RESPKV.RESTORE|{name}", arity=arity, flags=_FLAGS | flags, group="server",
-        keys=(2, 2, 1), access="not_key", since=RESTORE_SEMANTICS,
-    )  # fmt: skip
+_subcommand: Final = ToolCommand("RESPKV.RESTORE", RESTORE_SEMANTICS).subcommand
 
 
 @_subcommand("VERSION", 3, READONLY)
@@ -97,7 +82,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
         raise InvalidDatabase
     if serial != state.serial + 1:
         raise BadSyntax
-    calls = _parse_batch(b"".join(argv[6:]))
+    calls = _checked_calls(b"".join(argv[6:]))
     if state.evicted and state.temporary == key and not keyspace.contains_in(db, key):
         raise CommandError(b"OOM a large value was evicted while it was being restored")
     state.serial = serial
@@ -159,11 +144,8 @@ def _delete_temporary(keyspace: Keyspace) -> None:
     state.temporary = b""
 
 
-def _parse_batch(commands: bytes) -> list[Argv]:
-    parser = RequestParser(len(commands))
-    calls = [argv for run in parser.feed(commands) for argv in run[0]]
-    if parser.error is not None or parser.buffered_bytes:
-        raise BadSyntax
+def _checked_calls(commands: bytes) -> list[Argv]:
+    calls = [argv for run in parse_batch(commands) for argv in run[0]]
     if not all([argv[0] in _CREATED_AT for argv in calls]):
         raise BadSyntax
     return calls

@@ -1,7 +1,8 @@
 """`respkv import --finish`: catch up, pause the source's writes, drain, compare, close the import."""
 
 import time
-from contextlib import closing, nullcontext, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -112,10 +113,16 @@ class Cutover:
             return own.is_finished()
         return False
 
-    def _changed_functions(self) -> str:
-        """The target cannot distinguish a client's FUNCTION commands from those of the import."""
+    @contextmanager
+    def _readers(self) -> Iterator[tuple[KeyReader, KeyReader]]:
+        """Open readers of the source and the target."""
         node = self._deployment.seed.peer(*self._deployment.router.nodes[0])
         with closing(KeyReader(self._server)) as source, closing(KeyReader(Server(node))) as target:
+            yield source, target
+
+    def _changed_functions(self) -> str:
+        """The target cannot distinguish a client's FUNCTION commands from those of the import."""
+        with self._readers() as (source, target):
             ours, theirs = source.libraries(), target.libraries()
         if ours is None or theirs is None or set(ours) == set(theirs):
             return ""
@@ -203,14 +210,10 @@ class Cutover:
         """Return how many keys both sides have; raise MigrationError if they differ."""
         deployment, only_db = self._deployment, self._request.only_db
         pair = None if only_db is None else (only_db, 0 if deployment.is_cluster_mode else only_db)
-        node = deployment.seed.peer(*deployment.router.nodes[0])
         differences: list[Difference] = []
         expire = (COMMAND, b"DEADLINE") if deployment.has_fencing else (b"PEXPIREAT",)
         corrections = Pipeline(deployment.router)
-        with (
-            closing(KeyReader(self._server)) as source,
-            closing(KeyReader(Server(node))) as target,
-        ):
+        with self._readers() as (source, target):
             comparison = Comparison(source, target, self._request.skips_unsupported)
             for each in comparison.differences(pair):
                 if source.has_absolute_deadlines or not _is_late_deadline(each):

@@ -33,7 +33,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.values import Container, Value
 from respkv.node.clients.script_calls import ScriptSession
 from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.routing.router import ClusterRouter
 from respkv.scripts.preemption import checkpoint
 from respkv.wire.reply import OK, BigNumber, EncodedReply, Reply, SetReply, Verbatim, encode
@@ -62,7 +62,7 @@ def debug(session: Connection, argv: Argv) -> Reply:
         session.wait()
         seconds = max(0.0, _seconds(argv[2]))  # 0 for NaN
         session.node.call_later(seconds, lambda: _end_sleep(session, argv, seconds))
-        return LATER
+        return LATER_UNTIMED
     if name == b"POPULATE" and len(argv) in (3, 4, 5):
         _populate(session, argv)
         return LATER

@@ -54,6 +54,7 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 RETRY_SECONDS: Final = 0.001  # see `_retry_soon`
 LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
+LATER_UNTIMED: Final = object()  # likewise, and the handler records its own duration
 _ONCE: Final = once.ONCE
 _clock: Final = perf_counter  # compiled code would look it up each time
 
@@ -363,9 +364,9 @@ class Dispatcher(Session):
         else:
             began = _clock()
             reply = execute(command.handler, self, argv)
-            # DEBUG SLEEP records its own duration when it ends.
-            if name != b"DEBUG" or len(argv) != 3 or argv[1].upper() != b"SLEEP":
-                node.command_stats.record_one(command.handler, argv, began, self)
+            if reply is LATER_UNTIMED:
+                return
+            node.command_stats.record_one(command.handler, argv, began, self)
             if is_error(reply):
                 node.command_stats.fail(command.handler, argv)
             if reply is not LATER:

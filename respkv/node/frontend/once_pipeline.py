@@ -30,8 +30,8 @@ from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.semantics import PIPELINE_SEMANTICS
-from respkv.wire.request import RequestParser
-from respkv.wire.run import Run, encode_command
+from respkv.wire.request import parse_batch
+from respkv.wire.run import encode_command
 
 NOT_SIMPLE: Final = (
     ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI | SPECULATIVE
@@ -44,11 +44,12 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
     if node.semantics_in_use() < PIPELINE_SEMANTICS:
         node.router.answer(session, NeedsUpgrade())
         return
-    checksum, runs = b"%d" % crc32(raw), _parsed(raw)
+    checksum = b"%d" % crc32(raw)
     try:
+        runs = parse_batch(raw) if len(raw) <= BYTES_MAX else []
         commands = [_checked(node, session, argvs) for argvs, _ in runs]
     except CommandError:
-        commands = []
+        runs, commands = [], []
     if not commands or node.memory.refuses:
         refusal = [REPLY_COMMAND, record, ticket, checksum, serialize(None)]
         node.router.submit_write(session, TABLE[REPLY_COMMAND], [refusal], encode_command(refusal))
@@ -66,12 +67,6 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
         for _, argv, _ in transaction.commands:
             node.monitors.report(session, resolve(argv), argv)
     node.router.submit_transaction(session, transaction, [run[1] for run in runs], [b"EXEC"])
-
-
-def _parsed(raw: bytes) -> list[Run]:
-    parser = RequestParser(BYTES_MAX)
-    runs = parser.feed(raw) if len(raw) <= BYTES_MAX else []
-    return runs if parser.error is None and not parser.buffered_bytes else []
 
 
 def _checked(node: Node, session: Session, argvs: list[Argv]) -> Command:
