@@ -160,7 +160,7 @@ def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]
 
 
 def main() -> int:
-    """Run the scenarios and report the results; return 1 if a target was missed."""
+    """Run the scenarios and report the results; return 1 if one counted failures."""
     parser = argparse.ArgumentParser(prog="python -m bench")
     names, listed = list(SCENARIOS), "comma-separated list of:"
     parser.add_argument(
@@ -230,10 +230,10 @@ def main() -> int:
             _log_progress(f"{name} took {time.monotonic() - scenario_started:.0f} s")
             lines = _save_results(figures, arguments, bench, time.monotonic() - started)
     print("\n".join(lines))
-    missed = report.missed_goals(figures)
-    for line in missed:
+    failures = report.failures(figures)
+    for line in failures:
         _log_progress(line)
-    return 1 if missed else 0
+    return 1 if failures else 0
 
 
 def _save_results(

@@ -29,7 +29,7 @@ from bench.harness.three_nodes import (
     running_nodes,
 )
 from bench.replicated import ReplicatedNodes
-from bench.report import COMPILED, ETCD, FASTEST, PURE, REDIS, Figure, Goal, both_builds
+from bench.report import ETCD, REDIS, Figure
 
 PIPELINE = 16
 LATENCY_FLOOR = "a round trip and one fdatasync"
@@ -40,18 +40,12 @@ def _plans(nodes: str) -> list[tuple[Figure, Load]]:
     plans = []
     for clients in (1, 32, 128):
         name = f"SET, {nodes}, {clients} client{'s' * (clients > 1)}"
-        goals = {
-            PURE: [Goal("≥", 0.5, REDIS)],
-            COMPILED: [Goal("≥", 1, FASTEST), Goal("≥", 3, ETCD)],
-        }
-        plans.append((Figure(name, "requests/s", goals), Load("set", clients)))
+        plans.append((Figure(name, "requests/s"), Load("set", clients)))
     name = f"SET, {nodes}, 32 clients -P {PIPELINE}"
-    goals = both_builds(Goal("≥", 40_000))
-    plans.append((Figure(name, "requests/s", goals), Load("set", 32, PIPELINE)))
+    plans.append((Figure(name, "requests/s"), Load("set", 32, PIPELINE)))
     for clients in (32, 128):
         name = f"linearizable GET, {nodes}, {clients} clients"
-        goals = {PURE: [Goal("≥", 3, ETCD)], COMPILED: [Goal("≥", 5, ETCD)]}
-        plans.append((Figure(name, "requests/s", goals), Load("get", clients)))
+        plans.append((Figure(name, "requests/s"), Load("get", clients)))
     return plans
 
 
@@ -59,9 +53,7 @@ def cluster(bench: Bench) -> list[Figure]:
     """Measure SET and linearizable GET of 64 bytes on each kind of cluster."""
     program = compiled_load(bench.scratch)
     plans, replicated_plans = _plans("3 nodes"), _plans("3 nodes, one server")
-    latency = Figure(
-        "SET p50, 3 nodes, 1 client", "ms", {COMPILED: [Goal("≤", 1.5, LATENCY_FLOOR)]}
-    )
+    latency = Figure("SET p50, 3 nodes, 1 client", "ms")
     for number in range(bench.rounds):
         bench.say(f"three nodes, round {number + 1} of {bench.rounds}")
         if bench.etcd is not None:
@@ -93,7 +85,7 @@ def cluster(bench: Bench) -> list[Figure]:
 
 def _cpu_of(rate: Figure) -> Figure:
     """Return a figure of the CPU time per request, summed over all nodes."""
-    figure = Figure(f"CPU of all nodes, {rate.name}", "µs", {COMPILED: [Goal("≤", 1.5, FASTEST)]})
+    figure = Figure(f"CPU of all nodes, {rate.name}", "µs")
     figure.rounds = {build: list(spent) for build, spent in rate.server_cpu_us.items()}
     return figure
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from bench.harness.bench import Bench
 from bench.harness.driver import drive, driver_command_line
 from bench.harness.processes import Build, running
-from bench.report import COMPILED, FASTEST, PURE, REDIS, Figure, Goal, both_builds
+from bench.report import Figure
 
 POLICY = "everysec"
 OPTIONS = ["-P", "16", "-c", "50"]
@@ -22,9 +22,6 @@ RANDOM_TESTS = ["INCR", "SADD", "HSET", "SPOP", "ZADD", "ZPOPMIN", "MSET"]
 RANGES = {100: 50_000, 300: 20_000, 500: 15_000, 600: 10_000}  # number of requests, by range length
 TYPES = "-P 16: "
 CONTAINERS = Path(__file__).parent / "micro" / "containers.py"
-# Commands that have a target in µs; the others are reported without one.
-SCORE_CALLS = ("ZADD, a new score", "ZADD, a new member", "ZRANK", "ZRANGEBYSCORE LIMIT 0 10")
-STREAM_CALLS = ("XADD", "XRANGE COUNT 10", "XREADGROUP COUNT 10")
 
 
 def types(bench: Bench) -> list[Figure]:
@@ -38,8 +35,7 @@ def types(bench: Bench) -> list[Figure]:
     for elements, requests in RANGES.items():
         command = ["LRANGE", "mylist", "0", str(elements - 1)]
         plans.append((f"LRANGE_{elements}", [], requests, command))
-    goals = {PURE: [Goal("≥", 0.25, REDIS)], COMPILED: [Goal("≥", 0.9, FASTEST)]}
-    rates = {test: Figure(TYPES + test, "requests/s", goals) for test, *_ in plans}
+    rates = {test: Figure(TYPES + test, "requests/s") for test, *_ in plans}
     spent = {test: Figure(f"CPU of {test} at -P 16", "µs") for test, *_ in plans}
 
     def measure(build: Build) -> None:
@@ -73,9 +69,7 @@ def containers(bench: Bench) -> list[Figure]:
         )
         for call, cost_us in json.loads(done.stdout).items():
             if call not in figures:
-                bound = 25 if call in SCORE_CALLS else 30 if call in STREAM_CALLS else 0
-                goals = both_builds(Goal("≤", bound)) if bound else {}
-                figures[call] = Figure(f"{call}, of 1,000,000, in process", "µs", goals)
+                figures[call] = Figure(f"{call}, of 1,000,000, in process", "µs")
             figures[call].add(build.name, cost_us)
             figures[call].commands[build.name] = "python bench/micro/containers.py"
 

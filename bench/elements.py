@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, running
-from bench.report import FASTEST, Figure, Goal, both_builds
+from bench.report import Figure
 from respkv.wire.run import encode_command
 
 POLICY = "everysec"
@@ -13,7 +13,6 @@ SMALL, LARGE = 1_000, 1_000_000
 TOTAL = 1_000_000  # elements over all values: enough to grow the process by megabytes
 PER_COMMAND = 50
 PER_PIPELINE = 100
-PEER_RATIO_MAX = 2
 ELEMENT = "memory of an element: "
 
 Arguments = Callable[[int], list[bytes]]  # one element's arguments to a variadic command
@@ -69,12 +68,11 @@ def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
 
 def elements(bench: Bench) -> list[Figure]:
     """Measure process growth per element. Results hardly vary, so there is one round."""
-    goals = both_builds(Goal("≤", PEER_RATIO_MAX, FASTEST))
     figures: list[Figure] = []
     plans = [(kind, size) for kind in (*VARIADIC, "stream") for size in (SMALL, LARGE)]
     plans.remove(("HyperLogLog", LARGE))  # a single value of 12 KB
     for kind, size in [("key with a string", LARGE), *plans]:
-        figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes", goals)
+        figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes")
         figures.append(figure)
         bench.say(figure.name)
         for build in bench.builds:

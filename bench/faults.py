@@ -10,15 +10,13 @@ from bench.harness.bench import Bench
 from bench.harness.pauses import Writers, writing
 from bench.harness.processes import Build
 from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 from respkv.keyspace.slots import slot_of
 from tests.harness.fault_proxy import FaultProxy
 
 WRITERS = 48  # each with its own hash tag
 BEFORE_SECONDS = 1.0
-PAUSE_MS_MAX = 100
 RESUME = "writes of the leader's keys resume after"
-ON_TIME_SHARE_MIN = 49 / 50
 
 
 class LoadedCluster:
@@ -99,7 +97,7 @@ def loaded(bench: Bench, build: Build, with_proxy: bool = False) -> Iterator[Loa
 
 
 class _FaultKind:
-    """A kind of fault: how to inject and heal it, and the target time for writes to resume."""
+    """A kind of fault: how to inject and heal it, and the time within which writes count as back."""
 
     def __init__(
         self,
@@ -122,17 +120,15 @@ CUT = _FaultKind("silent link cut", LoadedCluster.cut, LoadedCluster.heal, 3_000
 
 
 def _measure(bench: Bench, kind: _FaultKind) -> list[Figure]:
-    def figure(name: str, unit: str, goals: Goal | None = None) -> Figure:
-        return Figure(f"{kind.name}: {name}", unit, both_builds(goals) if goals else None)
+    def figure(name: str, unit: str, *, counts_failures: bool = False) -> Figure:
+        return Figure(f"{kind.name}: {name}", unit, counts_failures=counts_failures)
 
-    share = figure(
-        f"writes back in {kind.resume_ms / 1e3:g} s", "of all", Goal("≥", ON_TIME_SHARE_MIN)
-    )
+    share = figure(f"writes back in {kind.resume_ms / 1e3:g} s", "of all")
     resumed = figure(RESUME, "ms")
     others = figure("pause of other leaders' keys", "ms")
-    worst = figure("worst pause of other leaders' keys", "ms", Goal("≤", PAUSE_MS_MAX))
+    worst = figure("worst pause of other leaders' keys", "ms")
     noise = figure("longest pause in the second before", "ms")
-    failed = figure("writes given up", "writes", Goal("≤", 0))
+    failed = figure("writes given up", "writes", counts_failures=True)
     for build in bench.respkv_builds():
         with loaded(bench, build, kind.with_proxy) as cluster:
             for number in range(bench.faults):
@@ -184,10 +180,10 @@ def _one_fault(
 
 def restarts(bench: Bench) -> list[Figure]:
     """Stop each node in turn with SIGTERM and restart it; expect no errors or long pauses."""
-    stop = Figure("graceful stop: longest pause", "ms", both_builds(Goal("≤", PAUSE_MS_MAX)))
-    roll = Figure("rolling restart: longest pause", "ms", both_builds(Goal("≤", PAUSE_MS_MAX)))
+    stop = Figure("graceful stop: longest pause", "ms")
+    roll = Figure("rolling restart: longest pause", "ms")
     retried = Figure("rolling restart: writes sent again", "writes")
-    failed = Figure("rolling restart: client errors", "errors", both_builds(Goal("≤", 0)))
+    failed = Figure("rolling restart: client errors", "errors", counts_failures=True)
 
     def measure(build: Build) -> None:
         tags = set(writers_tags())

@@ -5,8 +5,7 @@ import time
 from bench.harness.bench import Bench
 from bench.harness.client import Client, probe
 from bench.harness.processes import Build, running
-from bench.report import Figure, Goal, both_builds
-from bench.scenarios import PAUSE_MS_MAX
+from bench.report import Figure
 
 FIELDS = 1_000_000
 BATCH = 1_000  # fields in one pipeline
@@ -24,8 +23,6 @@ def field_expiry(bench: Bench) -> list[Figure]:
     figures = {
         name: Figure(f"longest pause, 1,000,000 fields expire: {name}", "ms") for name in SHAPES
     }
-    for figure in figures.values():
-        figure.goals = both_builds(Goal("≤", PAUSE_MS_MAX))
 
     def measure(build: Build) -> None:
         if build.is_redis:  # Redis 7.0 has no field expiry

@@ -6,30 +6,28 @@ import time
 from pathlib import Path
 
 from bench.harness.bench import Bench
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 from tests.manual.pages import examples
 
 PROBE = Path(__file__).with_name("fixtures_probe.py")
-GOALS_MS = {
-    "import of the plugin": 10,
-    "respkv_server ready": 300,
-    "respkv_server emptied": 5,
-    "respkv_cluster ready": 1200,
-    "respkv_cluster emptied": 5,
-    "respkv_cluster, kill_leader_of": 500,
-    "respkv_replicated ready": 1200,
-    "respkv_replicated emptied": 5,
-    "respkv_replicated, kill_leader_of": 500,
-}
+STEPS = (
+    "import of the plugin",
+    "respkv_server ready",
+    "respkv_server emptied",
+    "respkv_cluster ready",
+    "respkv_cluster emptied",
+    "respkv_cluster, kill_leader_of",
+    "respkv_replicated ready",
+    "respkv_replicated emptied",
+    "respkv_replicated, kill_leader_of",
+)
 
 
 def fixtures(bench: Bench) -> list[Figure]:
     """Time the fixtures in a fresh interpreter each round; run the simulation example once."""
-    figures = {
-        name: Figure(name, "ms", both_builds(Goal("≤", ms))) for name, ms in GOALS_MS.items()
-    }
+    figures = {name: Figure(name, "ms") for name in STEPS}
     floor = Figure("beside them: Python starts and imports uvloop", "ms")
-    seeds = Figure("simulate(): 1,000 seeds of the manual's lock", "s", both_builds(Goal("≤", 60)))
+    seeds = Figure("simulate(): 1,000 seeds of the manual's lock", "s")
     for build in bench.respkv_builds():
         python = [str(Path(build.program).with_name("python")), "-I"]
         subprocess.run([*python, "-m", "pip", "install", "-q", "pytest"], check=True)

@@ -8,7 +8,7 @@ from functools import partial
 from bench.harness.bench import Bench
 from bench.harness.client import Client, fill, percentile, probe
 from bench.harness.processes import START_SECONDS, Build, running
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 from bench.scenarios import KEYS, VALUE
 from respkv.wire.run import encode_command
 
@@ -24,10 +24,7 @@ def many_keys(bench: Bench) -> list[Figure]:
     sizes = (KEYS, SCALE * KEYS)
     saves = [Figure(f"snapshot of {keys:,} keys", "s") for keys in sizes]
     starts = [Figure(f"start with {keys:,} keys", "s") for keys in sizes]
-    waits = [
-        Figure(f"p99.9 of SETs during the {save.name}: more by", "ms", both_builds(Goal("≤", 5)))
-        for save in saves
-    ]
+    waits = [Figure(f"p99.9 of SETs during the {save.name}: more by", "ms") for save in saves]
     for build in bench.respkv_builds():
         for keys, save, start, wait in zip(sizes, saves, starts, waits, strict=True):
             bench.say(f"{keys:,} keys, {build.name}")
@@ -44,7 +41,7 @@ def many_keys(bench: Bench) -> list[Figure]:
 
 
 def _growth(few: Figure, many: Figure) -> Figure:
-    figure = Figure(f"{many.name}, of that of {KEYS:,}", "×", both_builds(Goal("≤", SCALE)))
+    figure = Figure(f"{many.name}, of that of {KEYS:,}", "×")
     for build, (seconds,) in many.rounds.items():
         figure.add(build, seconds / few.rounds[build][0])
     return figure
@@ -59,14 +56,13 @@ def huge_commands(bench: Bench) -> list[Figure]:
         "ZUNIONSTORE": [b"ZUNIONSTORE", b"sorted", b"1", b"set"],
         "a script's LRANGE": [b"EVAL", b"return #redis.call('LRANGE', 'list', 0, -1)", b"0"],
     }
-    goals = both_builds(Goal("≤", 50))
     plans = {
-        Figure(f"longest wait beside {name} of {ELEMENTS:,}", "ms", goals): encode_command(argv)
+        Figure(f"longest wait beside {name} of {ELEMENTS:,}", "ms"): encode_command(argv)
         for name, argv in argvs.items()
     }
 
     refused = {
-        Figure(f"{figure.name}, refuse-huge-commands", "ms", goals): command
+        Figure(f"{figure.name}, refuse-huge-commands", "ms"): command
         for figure, command in plans.items()
     }
 

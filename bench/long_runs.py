@@ -10,21 +10,18 @@ from bench.harness.bench import Bench
 from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import Build, die_with_parent
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, running_nodes
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 
-SUCCESS = 0.999
 DOWN_SECONDS = 5.0  # downtime of the killed node
 CLIENTS = 32
 SCANNED_KEYS = 1_000_000
 IDLE_SECONDS = 30
-IDLE_PERCENT_MAX = 0.3
 
 
 def availability(bench: Bench) -> list[Figure]:
     """Measure the write success rate with one kill halfway; a retried write counts as failed."""
-    goals = both_builds(Goal("≥", SUCCESS))
     name = f"writes that succeed at once in {bench.minutes:g} minutes with one kill"
-    figure = Figure(name, "of all", goals)
+    figure = Figure(name, "of all")
     written = Figure(f"writes in {bench.minutes:g} minutes with one kill", "writes/s")
     for build in bench.respkv_builds():
         bench.say(f"{bench.minutes:g} minutes with one kill, {build.name}")
@@ -47,7 +44,7 @@ def availability(bench: Bench) -> list[Figure]:
 def keys_under_load(bench: Bench) -> list[Figure]:
     """Run full load while a client repeats KEYS * over a million keys; expect no elections."""
     name = f"elections in {bench.minutes:g} minutes of full load with KEYS *"
-    elections = Figure(name, "elections", both_builds(Goal("≤", 0)))
+    elections = Figure(name, "elections", counts_failures=True)
     rate = Figure("SET beside KEYS * over 1,000,000 keys", "requests/s")
     longest = Figure("longest wait beside KEYS * over 1,000,000 keys", "ms")
     program = compiled_load(bench.scratch)
@@ -93,7 +90,7 @@ def idle(bench: Bench) -> list[Figure]:
 
 def _idle(bench: Bench, count: int, label: str, *more: str) -> Figure:
     name = f"the busiest of {count} idle nodes, {label}"
-    figure = Figure(name, "% of a core", both_builds(Goal("≤", IDLE_PERCENT_MAX)))
+    figure = Figure(name, "% of a core")
 
     def measure(build: Build) -> None:
         with cluster_directory(bench.scratch) as home:

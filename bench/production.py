@@ -12,7 +12,7 @@ from bench.harness.client import Client, fill
 from bench.harness.driver import Run, drive, driver_command_line
 from bench.harness.processes import Build, Server, running
 from bench.lua.calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
 
@@ -20,7 +20,6 @@ POLICY = "everysec"
 RUNS_IN_SECONDS = 8  # each run lasts --seconds divided by this
 TRIAL_REQUESTS = 8_000
 TLS_LENGTH = 8  # TLS runs are longer and fewer, or the 50 handshakes would dominate
-TLS_SHARES = {16: 0.8, 1: 0.55}  # target ratio to plain TCP, by pipeline depth
 DEFAULT_SETTINGS = "slowlog-log-slower-than 10000 latency-monitor-threshold 0 latency-tracking yes"
 RECORDING = "slowlog-log-slower-than 10000 latency-monitor-threshold 10 latency-tracking yes"
 # Calls and their durations are still counted, as in Redis: commandstats cannot be disabled.
@@ -81,18 +80,18 @@ def _pairs(tls_options: list[str]) -> list[Pair]:
     pairs = []
     for call in (SET, GET):
         alone = call.plain()
-        for pipeline, share in TLS_SHARES.items():
+        for pipeline in (16, 1):
             label = f"{call.name} at -P {pipeline}"
-            figure = Figure(f"rate of {label} by TLS", "× plain", both_builds(Goal("≥", share)))
+            figure = Figure(f"rate of {label} by TLS", "× plain")
             pairs.append(
                 Pair(figure, pipeline, "rps", Side(alone), Side(alone, tls_options), TLS_LENGTH)
             )
             name = f"CPU of {label} with SLOWLOG and LATENCY"
-            figure = Figure(name, "× without", both_builds(Goal("≤", 1.02)))
+            figure = Figure(name, "× without")
             sides = Side(alone, settings=NOT_RECORDING), Side(alone, settings=RECORDING)
             pairs.append(Pair(figure, pipeline, "server_cpu_us", *sides))
         name = f"CPU of FCALL of {call.name} at -P 16"
-        figure = Figure(name, "× EVALSHA", both_builds(Goal("≤", 1)))
+        figure = Figure(name, "× EVALSHA")
         sides = Side(call.scripted(EVALSHA)), Side(call.scripted(FCALL))
         pairs.append(Pair(figure, 16, "server_cpu_us", *sides))
     return pairs

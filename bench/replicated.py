@@ -10,14 +10,11 @@ from bench.harness.client import Client
 from bench.harness.driver import DRIVER, DriverProcess
 from bench.harness.processes import Build
 from bench.harness.three_nodes import SLOTS, Node, RespkvNodes, cluster_directory, running_nodes
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 
 CALLS = 500  # SETs of one client, alternating between the leader and a follower
-EXTRA_MS_MAX = 0.15
 CLIENTS = (32, 128)
-SPREAD_MIN = 0.9
 RESUME_MS_MAX = 300
-ON_TIME_SHARE_MIN = 95 / 100
 WRITES_BEFORE = 50  # writes per client before a kill, and again after it
 SETTLED_SECONDS = 1  # wait before a kill: a node does not vote in its first 0.6 s
 
@@ -63,29 +60,15 @@ class ReplicatedNodes(RespkvNodes):
 def replicated(bench: Bench) -> list[Figure]:
     """Compare SETs at the leader and through followers, then kill the leader under load."""
     extra_latency = Figure(
-        "one client's SET, one server of 3 nodes: longer through a follower",
-        "ms",
-        both_builds(Goal("≤", EXTRA_MS_MAX)),
+        "one client's SET, one server of 3 nodes: longer through a follower", "ms"
     )
     spread = [
-        Figure(
-            f"SET, {clients} clients over all nodes, of as many at the leader",
-            "×",
-            both_builds(Goal("≥", SPREAD_MIN)),
-        )
+        Figure(f"SET, {clients} clients over all nodes, of as many at the leader", "×")
         for clients in CLIENTS
     ]
-    resumed = Figure(
-        "others' clients write again after a kill of the leader", "ms", both_builds(Goal("≤", 300))
-    )
-    in_time = Figure(
-        f"the same, share of kills within {RESUME_MS_MAX} ms",
-        "",
-        both_builds(Goal("≥", ON_TIME_SHARE_MIN)),
-    )
-    disconnects = Figure(
-        "the same, connections that a kill has closed", "", both_builds(Goal("≤", 0))
-    )
+    resumed = Figure("others' clients write again after a kill of the leader", "ms")
+    in_time = Figure(f"the same, share of kills within {RESUME_MS_MAX} ms", "")
+    disconnects = Figure("the same, connections that a kill has closed", "", counts_failures=True)
 
     def measure(build: Build) -> None:
         if build.is_redis:

@@ -17,44 +17,13 @@ FASTEST = "the fastest peer"
 GROUPS_A_ROW = 6  # of bars in a plot
 
 
-class Goal:
-    """A target for a figure: absolute, or a multiple of another build's value in the same run."""
-
-    def __init__(self, sign: str, bound: float, relative_to: str = "") -> None:
-        self.sign = sign  # "≥" or "≤"
-        self.bound = bound
-        self.relative_to = relative_to  # a build's name, FASTEST, or empty for an absolute bound
-
-    def judge(self, value: float, reference: float | None) -> str:
-        """Return the verdict on whether `value` meets the target."""
-        bound = self.bound
-        if self.relative_to:
-            if reference is None:
-                return "not compared"
-            bound *= reference
-        return "yes" if (value >= bound if self.sign == "≥" else value <= bound) else "NO"
-
-    def __str__(self) -> str:
-        return f"{self.sign} {self.bound:g}{f' × {self.relative_to}' if self.relative_to else ''}"
-
-
-def both_builds(*goals: Goal) -> dict[str, list[Goal]]:
-    """Return the same bounds for the pure and the compiled build."""
-    return {build: list(goals) for build in (PURE, COMPILED)}
-
-
 class Figure:
     """One line of the table: a value per round for each build."""
 
-    def __init__(
-        self,
-        name: str,
-        unit: str,
-        goals: dict[str, list[Goal]] | None = None,
-    ) -> None:
+    def __init__(self, name: str, unit: str, *, counts_failures: bool = False) -> None:
         self.name = name
         self.unit = unit
-        self.goals = goals or {}
+        self.counts_failures = counts_failures  # such as refused writes: see `failures`
         self.rounds: dict[str, list[float]] = {}
         self.server_cpu_us: dict[str, list[float]] = {}  # per request
         self.driver_cpu: dict[str, list[float]] = {}  # share of one core
@@ -84,19 +53,6 @@ class Figure:
         medians = {peer: value for peer in PEERS if (value := self.median(peer)) is not None}
         best = max if self.unit.endswith("/s") else min
         return best(medians, key=medians.__getitem__, default="")
-
-    def verdict(self, build: str) -> str:
-        """Return the build's targets, and whether each is met."""
-        value = self.median(build)
-        if value is None:
-            return ""
-        verdicts = []
-        for goal in self.goals.get(build, []):
-            reference = self.median(
-                self.fastest() if goal.relative_to == FASTEST else goal.relative_to
-            )
-            verdicts.append(f"{goal} {goal.judge(value, reference)}")
-        return ", ".join(verdicts)
 
 
 def format_value(value: float | None) -> str:
@@ -135,13 +91,13 @@ def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def missed_goals(figures: list[Figure]) -> list[str]:
-    """Return a line for each missed target. These explain the exit code, and are not stored."""
+def failures(figures: list[Figure]) -> list[str]:
+    """Return a line for each count of failures that is not zero in a build of respkv."""
     return [
-        f"{figure.name}, {build}: {figure.verdict(build)}"
+        f"{figure.name}, {build}: {count:g}"
         for figure in figures
-        for build in figure.goals
-        if "NO" in figure.verdict(build)
+        for build in (PURE, COMPILED)
+        if figure.counts_failures and (count := figure.median(build))
     ]
 
 

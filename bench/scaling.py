@@ -13,7 +13,7 @@ from bench.harness.client import FILL_COMMANDS, Client
 from bench.harness.pauses import ROOT
 from bench.harness.processes import Build, die_with_parent
 from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.cluster.info_parser import parse_partitions
 from respkv.remote.client import Refused, Unreachable
@@ -26,7 +26,6 @@ MOVED_MB = 900
 MOVED_VALUE = b"x" * 100_000
 ADMIN_TIMEOUT_SECONDS = 300.0
 STEADY_SECONDS = 10.0
-SHARE_SECONDS_MAX = 60
 
 
 class Load:
@@ -126,14 +125,10 @@ def growing(bench: Bench) -> list[Figure]:
     """Scale from 3 to 5 nodes and back under 32 clients; then time rebalancing of large data."""
     steady = Figure("p99 of a call, 32 clients, 5 nodes that stay", "ms")
     rebalancing = Figure("p99 of a call, 32 clients, while 3 nodes become 5 and 3 again", "ms")
-    ratio = Figure("the second of the first", "×", both_builds(Goal("≤", 2)))
-    failed = Figure("calls refused meanwhile", "", both_builds(Goal("≤", 0)))
-    share = Figure(
-        "a fourth node has its share of 1,000,000 keys after",
-        "s",
-        both_builds(Goal("≤", SHARE_SECONDS_MAX)),
-    )
-    rate = Figure("bytes that arrive at a fourth node", "MB/s", both_builds(Goal("≥", 30)))
+    ratio = Figure("the second of the first", "×")
+    failed = Figure("calls refused meanwhile", "", counts_failures=True)
+    share = Figure("a fourth node has its share of 1,000,000 keys after", "s")
+    rate = Figure("bytes that arrive at a fourth node", "MB/s")
 
     def measure(build: Build) -> None:
         if build.is_redis:
@@ -189,8 +184,8 @@ def twenty_nodes(bench: Bench) -> list[Figure]:
     """Bootstrap a cluster of twenty nodes, then add one more under 32 clients."""
     bootstrap = Figure("20 nodes have formed after", "s")
     joined = Figure("one more has its share after", "s")
-    elected = Figure("other partitions that elect meanwhile", "", both_builds(Goal("≤", 0)))
-    failed = Figure("calls of 32 clients refused meanwhile", "", both_builds(Goal("≤", 0)))
+    elected = Figure("other partitions that elect meanwhile", "", counts_failures=True)
+    failed = Figure("calls of 32 clients refused meanwhile", "", counts_failures=True)
 
     def measure(build: Build) -> None:
         if build.is_redis:

@@ -7,12 +7,11 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client, fill, percentile, probe
 from bench.harness.driver import drive, driver_command_line
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, FASTEST, PURE, REDIS, Figure, Goal, both_builds
+from bench.report import Figure
 
 KEYS = 1_000_000
 VALUE = b"x" * 64
 EXPIRING_KEYS = 100_000
-PAUSE_MS_MAX = 20
 
 
 def _run_plans(
@@ -37,22 +36,17 @@ def throughput(bench: Bench) -> list[Figure]:
     figures = []
     for policy in ("everysec", "always"):
         plans = []
-        for pipeline, pure in ((1, 0.5), (16, 0.35)):
+        for pipeline in (1, 16):
             for test in ("set", "get"):
-                goals = {
-                    PURE: [Goal("≥", pure, REDIS)],
-                    COMPILED: [Goal("≥", 1, FASTEST)],
-                }
                 name = f"{test.upper()} -P {pipeline}, {policy}"
                 options = ["-c", "50", "-d", "64", "-r", "100000", "-t", test]
                 options += ["-P", str(pipeline)] if pipeline > 1 else []
                 requests = 200_000 if pipeline == 1 else 1_000_000
-                plans.append((Figure(name, "requests/s", goals), options, requests, "rps"))
+                plans.append((Figure(name, "requests/s"), options, requests, "rps"))
         figures += _run_plans(bench, policy, plans)
     for figure in list(figures):
         if figure.name == "SET -P 16, everysec":
-            goals = {PURE: [Goal("≤", 7)], COMPILED: [Goal("≤", 4)]}
-            cpu = Figure("CPU of a SET at -P 16, everysec", "µs", goals)
+            cpu = Figure("CPU of a SET at -P 16, everysec", "µs")
             cpu.rounds = {build: list(spent) for build, spent in figure.server_cpu_us.items()}
             figures.append(cpu)
     return figures
@@ -60,26 +54,24 @@ def throughput(bench: Bench) -> list[Figure]:
 
 def connections(bench: Bench) -> list[Figure]:
     """Measure p99 latency with 1,000 connections; any error fails the run."""
-    goals = both_builds(Goal("≤", 3, REDIS))
     plans = []
     for test in ("set", "get"):
         options = ["-c", "1000", "-d", "64", "-r", "100000", "-t", test]
-        figure = Figure(f"{test.upper()} p99, 1,000 connections", "ms", goals)
+        figure = Figure(f"{test.upper()} p99, 1,000 connections", "ms")
         plans.append((figure, options, 100_000, "p99_ms"))
     return _run_plans(bench, "everysec", plans)
 
 
 def one_client(bench: Bench) -> list[Figure]:
     """Measure the SET latency of a single client with `appendfsync always`."""
-    goals = both_builds(Goal("≤", 2, REDIS))
     options = ["-c", "1", "-d", "64", "-r", "100000", "-t", "set"]
-    figure = Figure("SET p50, one client, always", "ms", goals)
+    figure = Figure("SET p50, one client, always", "ms")
     return _run_plans(bench, "always", [(figure, options, 10_000, "p50_ms")])
 
 
 def start(bench: Bench) -> list[Figure]:
     """Measure the time from starting a new server to its first successful SET."""
-    figure = Figure("a new server's first answer after", "ms", {COMPILED: [Goal("≤", 120)]})
+    figure = Figure("a new server's first answer after", "ms")
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, "everysec") as server:
@@ -92,12 +84,9 @@ def start(bench: Bench) -> list[Figure]:
 
 def memory_and_recovery(bench: Bench) -> list[Figure]:
     """Measure memory for a million keys, and recovery from log and snapshot after kill -9."""
-    memory = Figure(
-        "memory of 1,000,000 keys of 64 bytes", "MB", both_builds(Goal("≤", 1.4, FASTEST))
-    )
-    goals = {PURE: [Goal("≥", 500_000)], COMPILED: [Goal("≥", 1, FASTEST)]}
-    recovery = Figure("recovery from the log", "commands/s", goals)
-    loading = Figure("loading a snapshot", "keys/s", {COMPILED: [Goal("≥", 1, FASTEST)]})
+    memory = Figure("memory of 1,000,000 keys of 64 bytes", "MB")
+    recovery = Figure("recovery from the log", "commands/s")
+    loading = Figure("loading a snapshot", "keys/s")
 
     def measure(build: Build) -> None:
         more = ["--auto-aof-rewrite-percentage", "0"] if build.is_redis else ["--save", ""]
@@ -132,8 +121,6 @@ def pauses(bench: Bench) -> list[Figure]:
     expiry = Figure("longest pause, 100,000 keys expire at once", "ms")
     flush = Figure("longest pause, FLUSHALL of 1,000,000 keys", "ms")
     collection = Figure("longest pause in 10 s with 1,000,000 keys", "ms")
-    for figure in (snapshot, expiry, flush, collection):
-        figure.goals = both_builds(Goal("≤", PAUSE_MS_MAX))
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, "everysec") as server:

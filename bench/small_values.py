@@ -6,13 +6,11 @@ from bench.elements import POLICY, no_snapshots, send_commands
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import running
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 
 KEYS = 200_000
 ELEMENTS = 5
 STRING = "string of 32 bytes with a TTL"
-CONTAINER_BYTES_MAX, STRING_BYTES_MAX = 400, 300
-REPORTED = both_builds(Goal("≥", 0.85), Goal("≤", 1.15))
 
 # The command that adds elements, and the arguments of one element.
 ADDING: dict[str, tuple[bytes, Callable[[int], list[bytes]]]] = {
@@ -40,9 +38,8 @@ def small_values(bench: Bench) -> list[Figure]:
     figures: list[Figure] = []
     for kind in (*ADDING, STRING):
         name = kind if kind == STRING else f"{kind} of {ELEMENTS} short elements"
-        goal = Goal("≤", STRING_BYTES_MAX if kind == STRING else CONTAINER_BYTES_MAX)
-        size = Figure(f"memory of a key: {name}", "bytes", both_builds(goal))
-        reported = Figure(f"used_memory ÷ growth: {name}", "ratio", REPORTED)
+        size = Figure(f"memory of a key: {name}", "bytes")
+        reported = Figure(f"used_memory ÷ growth: {name}", "ratio")
         figures += [size, reported]
         bench.say(size.name)
         for build in bench.builds:

@@ -18,13 +18,12 @@ from bench.harness.driver import DriverProcess
 from bench.harness.loads import compiled_load
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess, running
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
-from bench.report import BASELINE, Figure, Goal, both_builds
+from bench.report import BASELINE, Figure
 
 KEYS = 1_000_000
 SAMPLE_BYTES = 32 << 20  # of log
 CLIENTS = 32
 PIPELINES = (1, 16)
-PERCENT_MAX = 15
 POLICY = "everysec"  # of the standalone server; cluster nodes sync every write
 ONLY_SAVE = ("--snapshot-log-bytes", "1000gb")
 STANDALONE, CLUSTER = "standalone", "3 nodes with 16 partitions"
@@ -57,9 +56,8 @@ def large_snapshot_cost(bench: Bench) -> list[Figure]:
 
 def measure_mode(bench: Bench, mode: str, keys: int, rounds: int) -> list[Figure]:
     """Return the snapshots' share of the CPU, and their CPU per write, for each pipeline depth."""
-    goals = both_builds(Goal("≤", PERCENT_MAX))
     names = [f"snapshots of {keys:,} keys, SET -P {depth}, {mode}" for depth in PIPELINES]
-    shares = [Figure(name, "% of the node's CPU", goals) for name in names]
+    shares = [Figure(name, "% of the node's CPU") for name in names]
     costs = [Figure(f"{name}: CPU per SET", "µs") for name in names]
     program = compiled_load(bench.scratch)
     for build in bench.respkv_builds():

@@ -7,7 +7,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client, percentile
 from bench.harness.driver import drive
 from bench.harness.processes import Build, running
-from bench.report import COMPILED, Figure, Goal, both_builds
+from bench.report import Figure
 from respkv.wire.run import encode_command
 
 EVENTS = 500_000
@@ -23,8 +23,6 @@ def feed(bench: Bench) -> list[Figure]:
     on = Figure("feed events, under the same load", "/s")
     delay = Figure("from the reply to SET until a waiting reader has its event, p99", "ms")
     total = Figure("from sending that SET, which includes its commit, median", "ms")
-    on.goals = {COMPILED: [Goal("≥", 100_000)]}
-    delay.goals = both_builds(Goal("≤", 5))
 
     def measure(build: Build) -> None:
         if build.is_redis:

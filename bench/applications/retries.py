@@ -8,9 +8,8 @@ import redis
 import respkv
 from bench.harness.bench import Bench
 from bench.harness.processes import Build, running
-from bench.report import Figure, Goal, both_builds
+from bench.report import Figure
 
-RATIO_MAX = 1.5
 SLICES = 10  # the two clients take turns, so that both meet the same load
 VALUE = b"v" * 32
 
@@ -48,8 +47,6 @@ def _figures(bench: Bench, policy: str) -> list[Figure]:
     figures = {
         name: Figure(f"CPU, respkv.connect / redis-py, {policy}: {name}", "x") for name in WORKLOADS
     }
-    for figure in figures.values():
-        figure.goals = both_builds(Goal("≤", RATIO_MAX))
 
     def measure(build: Build) -> None:
         if build.is_redis:

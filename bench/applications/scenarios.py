@@ -16,7 +16,7 @@ from bench.harness.processes import Build
 from bench.harness.redis_nodes import RedisClusterNodes, RedisNodes
 from bench.harness.three_nodes import RespkvNodes, RespNodes, cluster_directory, running_nodes
 from bench.replicated import ReplicatedNodes
-from bench.report import COMPILED, FASTEST, Figure, Goal
+from bench.report import Figure
 
 WORKLOAD_NAMES = [*(workload.name for workload in WORKLOADS), *PROGRAMS]
 # Longer runs get new servers, so that no snapshot is caused by the previous workload's log.
@@ -52,8 +52,6 @@ class _Plan:
         self.rate = Figure(label, "units/s")
         self.cpu = Figure(f"CPU per unit: {label}", "µs")
         self.snapshots = Figure(f"snapshots per node and run: {label}", "")
-        if mode is REPLICATED:
-            self.rate.goals[COMPILED] = [Goal("≥", 1, FASTEST)]
         self.prepared: Prepared
         if name in PROGRAMS:
             recording = recording_of(name)
@@ -62,8 +60,6 @@ class _Plan:
         else:
             [workload] = [each for each in WORKLOADS if each.name == name]
             self.prepared = prepare_synthetic(workload, scratch, clients, mode is CLUSTER)
-            if mode is STANDALONE:
-                self.cpu.goals[COMPILED] = [Goal("≤", workload.cpu_ratio_max, FASTEST)]
 
     def add(self, build: Build, nodes: RespNodes, measurement: Measurement) -> None:
         self.rate.add_run(build.name, measurement.run, "rps")

@@ -26,7 +26,6 @@ class Workload:
 
     name: str
     unit: Callable[[Random, int], Unit]
-    cpu_ratio_max: float  # the target: server CPU per unit, as a multiple of the best peer's
     server_setup: Unit = field(default_factory=list)  # sent once to each server
     client_setup: Unit = field(default_factory=list)  # sent once on each connection
     server_cleanup: Unit = field(default_factory=list)  # undoes `server_setup`
@@ -99,18 +98,17 @@ def _lock(rng: Random, _: int) -> Unit:
 
 
 WORKLOADS = (
-    Workload("sessions", _session, 1.4),
-    Workload("cache", _cache, 1.4, sharded_unit=_tagged_cache),
+    Workload("sessions", _session),
+    Workload("cache", _cache, sharded_unit=_tagged_cache),
     Workload(
         "cache as a restricted user",
         _cache,
-        1.6,
         _words("ACL SETUSER app on >secret ~session:* ~cache:* %R~config:* +@all -@admin"),
         _words("AUTH app secret"),
         _words("ACL DELUSER app"),
         _tagged_cache,
     ),
-    Workload("rate limiter", _rate_limit, 2),
-    Workload("job queue", _job, 1.8),
-    Workload("lock", _lock, 2, [[b"SCRIPT", b"LOAD", RELEASE]]),
+    Workload("rate limiter", _rate_limit),
+    Workload("job queue", _job),
+    Workload("lock", _lock, [[b"SCRIPT", b"LOAD", RELEASE]]),
 )

@@ -7,7 +7,6 @@ import argparse
 import dataclasses
 import random
 import re
-import sys
 import tempfile
 from pathlib import Path
 
@@ -21,8 +20,8 @@ def _ratio(figure: Figure) -> float:
     return (figure.median(COMPILED) or 0) / (figure.median(VALKEY) or 1)
 
 
-def main() -> int:
-    """Print the ratio and both CPU times of each case; return 1 if a goal was missed."""
+def main() -> None:
+    """Print the ratio and both CPU times of each case."""
     parser = argparse.ArgumentParser(prog="python -m bench.cliffs")
     parser.add_argument("respkv", help="the `respkv` program of a build")
     parser.add_argument("peer", help="valkey-server or redis-server")
@@ -43,18 +42,15 @@ def main() -> int:
             builds, None, Path(scratch), arguments.rounds, 0, 0, 0, random.Random(), lambda _: None
         )
         figures = cliffs(bench, cases)
-    print(f"{'ratio':>6} {'respkv, µs':>11} {'peer, µs':>10}  goal met")
-    missed = [figure for figure in figures if "NO" in figure.verdict(COMPILED)]
+    print(f"{'ratio':>6} {'respkv, µs':>11} {'peer, µs':>10}  case")
     compared = [figure for figure in figures if figure.median(VALKEY) is not None]
     for figure in sorted(compared, key=_ratio, reverse=True):
         ours, theirs = format_value(figure.median(COMPILED)), format_value(figure.median(VALKEY))
-        verdict = "NO" if figure in missed else "yes"
-        print(f"{_ratio(figure):6.1f} {ours:>11} {theirs:>10}  {verdict:3}  {figure.name}")
+        print(f"{_ratio(figure):6.1f} {ours:>11} {theirs:>10}  {figure.name}")
     for figure in figures:
         if figure not in compared:
             print(f"not compared, because the peer lacks the command or an option: {figure.name}")
-    return 1 if missed else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

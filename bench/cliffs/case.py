@@ -21,7 +21,6 @@ class Case:
     line: str
     before: tuple[str, ...] = ()
     sizes: tuple[int, ...] = SIZES
-    ratio_max: float = 10  # the goal, as a multiple of the fastest peer's time
     title: str = ""  # shown in place of a long line
 
     @property

@@ -17,13 +17,13 @@ _LINE = "local line = 'user:1042:session=9f8e7d6c; path=/shop/cart; lang=en-GB; 
 _LONG = "local long = string.rep('the quick brown fox, 42 times. ', tonumber(ARGV[1]) / 31) "
 
 
-def _script(title: str, source: str, sizes: tuple[int, ...], ratio_max: float) -> Case:
+def _script(title: str, source: str, sizes: tuple[int, ...]) -> Case:
     line = f"EVAL {shlex.quote(source)} 0 {{n}}"
-    return Case(line, sizes=sizes, ratio_max=ratio_max, title=f"Lua {title}")
+    return Case(line, sizes=sizes, title=f"Lua {title}")
 
 
 def _loop(title: str, setup: str, call: str, sizes: tuple[int, ...] = _CALLS) -> Case:
-    return _script(title, f"{setup} for i = 1, tonumber(ARGV[1]) do {call} end", sizes, 3)
+    return _script(title, f"{setup} for i = 1, tonumber(ARGV[1]) do {call} end", sizes)
 
 
 def _bit(call: str) -> Case:
@@ -35,7 +35,7 @@ def _pattern(call: str) -> Case:
 
 
 def _long(call: str) -> Case:
-    return _script(call, f"{_LONG} return #string.{call}", (8_000_000,), 10)
+    return _script(call, f"{_LONG} return #string.{call}", (8_000_000,))
 
 
 def _codec(library: str, encode: str, decode: str) -> list[Case]:

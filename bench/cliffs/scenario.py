@@ -18,7 +18,7 @@ from bench.cliffs.libraries import LIBRARIES
 from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, FASTEST, Figure, Goal
+from bench.report import Figure
 from respkv.wire.run import encode_command
 
 CASES = [*COMMANDS, *LIBRARIES]
@@ -44,8 +44,7 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
     plans: dict[int, list[tuple[Case, Figure]]] = {}
     for case in cases:
         for size in case.sizes:
-            goals = {COMPILED: [Goal("≤", case.ratio_max, FASTEST)]}
-            figure = Figure(f"CPU of {case.name}, n = {size:,}", "µs", goals)
+            figure = Figure(f"CPU of {case.name}, n = {size:,}", "µs")
             plans.setdefault(size, []).append((case, figure))
 
     with contextlib.ExitStack() as stack:

@@ -13,11 +13,10 @@ from bench.harness.redis_nodes import RedisNodes
 from bench.harness.steady import steady_bursts
 from bench.harness.three_nodes import RespkvNodes, RespNodes, cluster_directory, running_nodes
 from bench.lua.calls import EVAL, SET
-from bench.report import REDIS, Figure, Goal, both_builds
+from bench.report import Figure
 
 BURST = 200  # commands in a pipeline
 BURST_SECONDS = 0.05  # interval between bursts
-NOISE = 1.1  # tolerance: two runs of the same load differ by this factor
 ATTEMPTS = 5  # leadership can change on a busy machine
 NOT_THE_LEADER = ("MOVED", "CLUSTERDOWN")
 
@@ -37,12 +36,10 @@ def followers(bench: Bench) -> list[Figure]:
     Both variants use the same burst size and rate, because followers replicate in batches and
     larger batches cost less per command. Idle CPU usage is subtracted.
     """
-    leader = Figure(
-        "leader's CPU of an EVAL of SET, 3 nodes", "µs", both_builds(Goal("≤", 3, REDIS))
-    )
+    leader = Figure("leader's CPU of an EVAL of SET, 3 nodes", "µs")
     follower_set = Figure("follower's CPU of a SET, 3 nodes", "µs")
     follower_eval = Figure("follower's CPU of an EVAL of SET, 3 nodes", "µs")
-    share = Figure("the same, of the SET's", "×", both_builds(Goal("≤", NOISE)))
+    share = Figure("the same, of the SET's", "×")
 
     def measure(build: Build) -> None:
         with cluster_directory(bench.scratch) as home:

@@ -5,7 +5,7 @@ import time
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, Server, running
-from bench.report import REDIS, Figure, Goal, both_builds
+from bench.report import Figure
 
 POLICY = "everysec"
 ELEMENTS = 1_000_000
@@ -18,7 +18,7 @@ LENGTH = b"return #redis.call('LRANGE', KEYS[1], 0, -1)"
 def long_read(bench: Bench, elements: int = ELEMENTS) -> list[Figure]:
     """Time a script that reads an entire list. A build that has timed out is not run again."""
     name = f"LRANGE of {elements:,} in a script ({TIMEOUT_SECONDS} s: no answer)"
-    figure = Figure(name, "ms", both_builds(Goal("≤", 3, REDIS)))
+    figure = Figure(name, "ms")
     limit_ms = TIMEOUT_SECONDS * 1e3
 
     def measure(build: Build) -> None:

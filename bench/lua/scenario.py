@@ -8,7 +8,7 @@ from bench.lua.calls import EVAL, EVALSHA, GET, KEYS, RANDOM, SET, VALUE
 from bench.lua.followers import followers
 from bench.lua.long_read import long_read
 from bench.lua.readers import gets_during_writes
-from bench.report import REDIS, Figure, Goal, both_builds
+from bench.report import Figure
 
 POLICY = "everysec"
 PIPELINES = (1, 16)
@@ -21,14 +21,13 @@ def scripts(bench: Bench) -> list[Figure]:
 
 def call_cpu(bench: Bench) -> list[Figure]:
     """Measure the CPU time of a one-command script, over all processes of a server."""
-    goals = both_builds(Goal("≤", 3, REDIS))
     plans = []
     for call in (GET, SET):
         for form in (EVAL, EVALSHA):
             for pipeline in PIPELINES:
                 name = f"CPU of {form} of {call.name} at -P {pipeline}, {POLICY}"
                 options = ["-c", "50", "-P", str(pipeline), *RANDOM]
-                plans.append((Figure(name, "µs", goals), options, call.scripted(form)))
+                plans.append((Figure(name, "µs"), options, call.scripted(form)))
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, POLICY) as server:

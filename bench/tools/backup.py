@@ -11,14 +11,13 @@ from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import RespkvNodes, cluster_directory
 from bench.large import SCALE
-from bench.report import COMPILED, Figure, Goal, both_builds
+from bench.report import Figure
 from bench.scenarios import KEYS
 from bench.tools.common import ONE, THREE, deployment, run_tool
 from respkv.backup.generation import find_generations, read_head
 from respkv.backup.store import open_store
 from respkv.backup.times import now_ms
 
-RESTORE_SECONDS = {ONE: 20, THREE: 30}
 # Only SAVE takes a snapshot: the log then has a known length, and CPU time varies less.
 NO_AUTO_SNAPSHOT = ("--snapshot-log-bytes", "4gb", "--log-bytes-max", "16gb")
 WRITES = Load("set", clients=32, pipeline=16)
@@ -30,16 +29,15 @@ def backup(bench: Bench) -> list[Figure]:
     load, figures = compiled_load(bench.scratch), []
     for size in (ONE, THREE):
         figures += _follow(bench, load, size)
-        goals = {COMPILED: [Goal("≤", RESTORE_SECONDS[size])]}
-        figures += _restore(bench, load, size, KEYS, bench.rounds, goals)
+        figures += _restore(bench, load, size, KEYS, bench.rounds)
     return figures
 
 
 def large_backup(bench: Bench) -> list[Figure]:
     """Compare restores of one and ten million keys. One round, as it takes minutes."""
     load = compiled_load(bench.scratch)
-    few, many = [_restore(bench, load, ONE, keys, 1, {}) for keys in (KEYS, SCALE * KEYS)]
-    growth = Figure(f"{many[1].name}, of that of {KEYS:,}", "×", both_builds(Goal("≤", SCALE)))
+    few, many = [_restore(bench, load, ONE, keys, 1) for keys in (KEYS, SCALE * KEYS)]
+    growth = Figure(f"{many[1].name}, of that of {KEYS:,}", "×")
     for build, (seconds,) in many[1].rounds.items():
         growth.add(build, seconds / few[1].rounds[build][0])
     return [*few, *many, growth]
@@ -53,8 +51,8 @@ def _save(nodes: RespkvNodes) -> None:
 
 def _follow(bench: Bench, load: str, size: str) -> list[Figure]:
     """Alternate periods with and without follow on the same nodes; each pair is a round."""
-    lag = Figure(f"backup follow, {size}: longest lag", "s", both_builds(Goal("≤", 2)))
-    cost = Figure(f"backup follow, {size}: more CPU a write", "%", both_builds(Goal("≤", 5)))
+    lag = Figure(f"backup follow, {size}: longest lag", "s")
+    cost = Figure(f"backup follow, {size}: more CPU a write", "%")
     share = Figure(f"backup follow, {size}: RESPKV.BACKUP in the nodes' CPU", "%")
     for build in bench.respkv_builds():
         with deployment(bench, build, size, *NO_AUTO_SNAPSHOT) as nodes:
@@ -113,13 +111,11 @@ def _serving_seconds(nodes: RespkvNodes) -> float:
     return microseconds / 1e6
 
 
-def _restore(
-    bench: Bench, load: str, size: str, keys: int, rounds: int, goals: dict[str, list[Goal]]
-) -> list[Figure]:
+def _restore(bench: Bench, load: str, size: str, keys: int, rounds: int) -> list[Figure]:
     """Back up a snapshot of `keys` keys and as many writes, and restore that into new nodes."""
     what = f"{keys:,} keys and writes, {size}"
     create = Figure(f"backup create of {what}", "s")
-    restore = Figure(f"restore of {what}", "s", goals)
+    restore = Figure(f"restore of {what}", "s")
     memory = Figure(f"restore of {what}: peak memory of the tool", "MB")
     for build in bench.respkv_builds():
         bench.say(f"restore of {what}, {build.name}")

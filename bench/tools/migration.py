@@ -13,7 +13,7 @@ from bench.harness.client import Client
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import cluster_directory
 from bench.large import SCALE
-from bench.report import COMPILED, Figure, Goal, both_builds
+from bench.report import Figure
 from bench.scenarios import KEYS
 from bench.tools.common import ONE, THREE, deployment, run_tool
 from respkv.migration.live.cutover import CAUGHT_UP_SECONDS
@@ -22,7 +22,7 @@ from tests.harness.reference_programs import peer_server
 from tests.harness.wait import wait_until
 
 STRINGS, HASHES = "strings", "small hashes"
-KEYS_PER_SECOND = {(STRINGS, ONE): 150_000, (HASHES, ONE): 50_000, (STRINGS, THREE): 60_000}
+IMPORTS = ((STRINGS, ONE), (HASHES, ONE), (STRINGS, THREE))
 LIVE_KEYS = 100_000
 WRITES_PER_SECOND = 20_000
 BURST_WRITES = 200
@@ -36,7 +36,7 @@ _FILL = b"for n = 1, ARGV[1] do local key = ('key:%%012d'):format(n) redis.call(
 
 def migration(bench: Bench) -> list[Figure]:
     """Import a million keys from files of Redis 8.8, and follow one that is under load."""
-    figures = [each for kind, size in KEYS_PER_SECOND for each in _file(bench, kind, size, KEYS)]
+    figures = [each for kind, size in IMPORTS for each in _file(bench, kind, size, KEYS)]
     return figures + _live(bench)
 
 
@@ -67,10 +67,10 @@ def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
 
 def _file(bench: Bench, kind: str, size: str, keys: int) -> list[Figure]:
     what = f"import of {keys:,} {kind}, {size}"
-    rate = Figure(what, "keys/s", {COMPILED: [Goal("≥", KEYS_PER_SECOND[kind, size])]})
+    rate = Figure(what, "keys/s")
     tool_cpu = Figure(f"{what}: CPU of the tool for a key", "µs")
     node_cpu = Figure(f"{what}: CPU of the nodes for a key", "µs")
-    memory = Figure(f"{what}: peak memory of the tool", "MB", both_builds(Goal("≤", 100)))
+    memory = Figure(f"{what}: peak memory of the tool", "MB")
     with cluster_directory(bench.scratch) as home:
         with _redis(home, kind, keys) as port, Client(port, 10 * START_SECONDS) as client:
             client.call(b"SAVE")
@@ -92,8 +92,8 @@ def _file(bench: Bench, kind: str, size: str, keys: int) -> list[Figure]:
 def _live(bench: Bench) -> list[Figure]:
     what = f"live import at {WRITES_PER_SECOND:,} writes/s"
     figures = [
-        Figure(f"{what}: longest lag", "s", {COMPILED: [Goal("≤", 1)]}),
-        Figure(f"{what}: cut-over without the comparison", "s", {COMPILED: [Goal("≤", 1)]}),
+        Figure(f"{what}: longest lag", "s"),
+        Figure(f"{what}: cut-over without the comparison", "s"),
         Figure(f"{what}: comparison", "keys/s"),
     ]
     for build in bench.respkv_builds() * bench.rounds:

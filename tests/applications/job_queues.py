@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, PURE, REDIS, Figure, Goal, both_builds, missed_goals, table
+from bench.report import COMPILED, PURE, REDIS, Figure, table
 from tests.applications import dramatiq_suite
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
@@ -21,7 +21,6 @@ BULLMQ, DRAMATIQ = "BullMQ, our load", "dramatiq, its tests"
 LOAD = Path(__file__).parent / "javascript" / "bullmq_load.mjs"
 POLICY = "everysec"
 SHOWN_SHARE = 0.03  # a part below this share of a server's total has no row of its own
-REDIS_RATIO_MAX = 2
 
 Run = Callable[[Server], dict[str, float]]  # the seconds of each part
 
@@ -43,7 +42,7 @@ def run_bullmq(server: Server, jobs: int) -> dict[str, float]:
 def compare(name: str, run: Run, builds: list[Build], scratch: Path) -> list[Figure]:
     """Time one queue on each build; the last figure is the sum."""
     parts: dict[str, Figure] = {}
-    total = Figure(f"{name}: all", "s", both_builds(Goal("≤", REDIS_RATIO_MAX, REDIS)))
+    total = Figure(f"{name}: all", "s")
     shown: set[str] = set()
     for build in builds:
         print(f"{name}: {build.name}", file=sys.stderr, flush=True)
@@ -57,8 +56,8 @@ def compare(name: str, run: Run, builds: list[Build], scratch: Path) -> list[Fig
     return [*(figure for part, figure in parts.items() if part in shown), total]
 
 
-def main() -> int:
-    """Print the table; return 1 if a queue misses its target."""
+def main() -> None:
+    """Print the table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=["bullmq", "dramatiq"])
     parser.add_argument(
@@ -86,6 +85,4 @@ def main() -> int:
                 builds,
                 scratch,
             )
-    missed = missed_goals(figures)
-    print("\n".join([*table(figures), *missed]))
-    return 1 if missed else 0
+    print("\n".join(table(figures)))

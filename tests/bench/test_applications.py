@@ -56,7 +56,7 @@ def test_an_error_fails_the_run_even_inside_a_transaction(node: OneNode, folder:
     def wrong_type(*_: object) -> Unit:
         return [[b"MULTI"], [b"SET", b"key", b"text"], [b"LPOP", b"key"], [b"EXEC"]]
 
-    prepared = prepare_synthetic(Workload("wrong", wrong_type, 1), folder, 1, units=1)
+    prepared = prepare_synthetic(Workload("wrong", wrong_type), folder, 1, units=1)
     with pytest.raises(RuntimeError, match="WRONGTYPE"):
         replay(node, prepared, SECONDS)
 
@@ -75,7 +75,7 @@ def test_the_snapshots_of_a_run_are_counted(node: OneNode, folder: Path) -> None
     def save(*_: object) -> Unit:
         return [[b"SET", b"key", b"value"], [b"SAVE"]]
 
-    prepared = prepare_synthetic(Workload("save", save, 1), folder, 1, units=1)
+    prepared = prepare_synthetic(Workload("save", save), folder, 1, units=1)
     assert replay(node, prepared, 0).snapshots == 1  # that of the warm-up does not count
 
 
