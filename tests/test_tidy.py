@@ -191,6 +191,20 @@ def test_only_the_storage_touches_the_tables_of_a_database() -> None:
     assert found == {f"respkv.keyspace.{name}" for name in ("database", "keyspace", "lazyfree")}
 
 
+def test_the_server_decodes_respkv_once_only_at_its_boundaries() -> None:
+    decoders = {
+        path.relative_to(PACKAGE).as_posix()
+        for path in modules()
+        if layer_of(path) in {*SANS_IO, "node"}
+        and re.search(r"\b(unwrapped\(|ONCE_WORDS)", path.read_text())
+    }
+    assert decoders <= {
+        "commands/generic/once.py", "keyspace/positions/requests.py", "node/frontend/once.py",
+        "node/frontend/dispatch.py", "keyspace/command_stats.py", "replica/principal.py",
+        "replica/apply/forwarded_results.py",
+    }  # fmt: skip
+
+
 def test_semantics_versions_are_defined_in_one_module() -> None:
     definition = re.compile(r"^\w*SEMANTICS\b.* = \d", re.MULTILINE)
     found = [name_of(path) for path in modules() if definition.search(path.read_text())]

@@ -14,7 +14,7 @@ from time import monotonic
 import pytest
 import redis.asyncio
 
-from respkv.testing import SimulationFailed, simulate
+from respkv.testing import Simulation, SimulationFailed, simulate
 from tests.manual.pages import examples
 
 
@@ -106,6 +106,16 @@ def test_queues_subscribers_and_info_work_while_leaders_change():
                 assert (await listener.get_message(timeout=1))["data"] == b"done"
 
     simulate(scenario, [1], seconds=3, troubles=["leader_changes"])
+
+
+@pytest.mark.parametrize("replicated", [True, False])
+def test_simulation_accepts_its_released_keyword(replicated):
+    async def scenario(simulation):
+        async with Simulation(simulation._stage, one_server=replicated).client() as client:
+            assert isinstance(client, redis.asyncio.RedisCluster) != replicated
+            assert await client.incr("visits") == 1
+
+    simulate(scenario, [1], replicated=replicated, faults=[])
 
 
 def test_hung_scenario_reports_where_it_waits():

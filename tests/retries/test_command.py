@@ -198,3 +198,20 @@ def test_block_is_refused_as_an_option_but_not_as_a_name(
     send(node, "XADD block 1 a b")
     for _ in range(2):
         assert send(node, f"ONCE XREADGROUP {read}") == [[b"block", [[b"1-0", [b"a", b"b"]]]]]
+
+
+def test_statistics_logs_and_size_limits_see_the_wrapped_call(
+    cluster: SimulatedReplicatedCluster,
+) -> None:
+    node = cluster.nodes[0]
+    node.call("CONFIG", "SET", "refuse-huge-commands", "yes", "slowlog-log-slower-than", "0")
+    for kind in ("request", "reply"):
+        node.call("CONFIG", "SET", f"commandlog-{kind}-larger-than", "0")
+    assert node.call("RESPKV.ONCE", "logged", "1", "SADD", "set", "member") == 1
+    for log in ("slow", "large-request", "large-reply"):
+        entries = node.call("COMMANDLOG", "GET", "-1", log)
+        assert [b"SADD", b"set", b"member"] in [entry[3] for entry in entries]
+    assert b"cmdstat_sadd:calls=1," in node.call("INFO", "commandstats")
+    with node.raw_client() as client:
+        client.send_all([b"RESPKV.ONCE", b"logged", b"2", b"SPOP", b"set", b"30000"])
+        assert "refuse-huge-commands" in str(client.replies(1)[0])

@@ -176,7 +176,7 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         node, *others = local_cluster.nodes
         keys = write_keys(local_cluster, "before")
         node.kill()
-        fresh = LocalNode(tmp_path / "unused")
+        old_port, fresh = node.port, LocalNode(tmp_path / "unused")
         if moved == "port":
             node.port = fresh.port
         else:
@@ -185,7 +185,8 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         local_cluster.start(node)
         shown = f"{node_id(node)} 127.0.0.1:{node.port}@{node.bus_port},moved.example"
         for other in others:
-            wait_for_log(other, f"node {node_id(node)} is connected")
+            wait_for_log(other, f"node {node_id(node)} is unreachable (127.0.0.1:{old_port})")
+            wait_for_log(other, f"node {node_id(node)} is connected (127.0.0.1:{node.port})")
             wait_until(lambda other=other: shown in other.call("CLUSTER", "NODES").decode())
         assert_keys_exist(local_cluster, keys)
         assert local_cluster.errors_logged() == []

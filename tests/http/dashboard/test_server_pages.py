@@ -51,6 +51,18 @@ def page(browser, proxy, client):
         yield page
 
 
+def test_charts_show_one_minute_of_a_short_history_until_a_range_is_chosen(browser, node):
+    with (
+        HttpServer(node.port, "--password", PASSWORD) as fresh,
+        dashboard(browser, f"http://127.0.0.1:{fresh.port}") as page,
+    ):
+        log_in(page, PASSWORD)
+        ranges = page.get_by_role("group", name="Time range")
+        expect(ranges.get_by_role("button", pressed=True)).to_have_text("1 min")
+        ranges.get_by_role("button", name="5 min", exact=True).click()
+        expect(ranges.get_by_role("button", pressed=True)).to_have_text("5 min")
+
+
 def test_a_user_has_only_their_own_permissions_until_they_are_deleted(browser, proxy, client):
     client.execute_command("ACL", "SETUSER", "ada", "on", ">pässword", "~motd", "+@read")
     with dashboard(browser, proxy.bare_address) as page:
