@@ -9,8 +9,8 @@ from typing import Any, Final
 from respkv.cluster.view import first_slot
 from respkv.errors import NeedsUpgrade
 from respkv.keyspace.slots import slot_of
+from respkv.keyspace.type_table.base import PIECE_BYTES, Command
 from respkv.remote.client import Refused, pack_command
-from respkv.remote.large_values import PIECE_BYTES, Command
 from respkv.remote.pipeline import Pipeline
 from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router, routing_keys

@@ -8,23 +8,17 @@ from typing import Final
 from hiredis import ReplyError
 
 from respkv.backup.fence import Fence
-from respkv.keyspace.rdb.containers import neutral_of, shift_times
 from respkv.keyspace.rdb.hashes import ExpiringHash
-from respkv.keyspace.rdb.values import Neutral, payload_of
+from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.type_table.base import PIECE_BYTES
+from respkv.keyspace.type_table.table import TYPES, neutral_of, payload_of, shift_times
 from respkv.keyspace.types.values import Container, Value
 from respkv.remote.client import Refused, Unreachable, pack_command
-from respkv.remote.large_values import (
-    PIECE_BYTES,
-    building_commands,
-    temporary_key,
-    writing_commands,
-)
+from respkv.remote.large_values import building_commands, temporary_key, writing_commands
 from respkv.remote.pipeline import Pipeline
 from respkv.remote.router import Router
 
 SMALL_ELEMENTS: Final = 4_000
-# Adding to these twice gives the same value, and costs a node a fraction of what RESTORE does.
-_IDEMPOTENT_TYPES: Final = ("hash", "set", "zset")
 
 
 class Existing(Enum):
@@ -96,7 +90,7 @@ class KeyWriter:
             self._fence.add(key, commands)
 
     def _put_container(self, key: bytes, value: Neutral, deadline_ms: int) -> None:
-        is_plain = value[0] in _IDEMPOTENT_TYPES and not isinstance(value[1], ExpiringHash)
+        is_plain = TYPES[value[0]].is_idempotent and not isinstance(value[1], ExpiringHash)
         if self._existing is Existing.NONE and is_plain:
             commands = list(map(pack_command, writing_commands(key, value, deadline_ms, True)))
             self._add(key, b"".join(commands), len(commands))

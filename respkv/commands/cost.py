@@ -27,8 +27,9 @@ from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES, estimate_payload_memory
+from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES
 from respkv.keyspace.rdb.values import STRING
+from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Group
 from respkv.keyspace.types.values import Container, Value

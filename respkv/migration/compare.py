@@ -3,18 +3,15 @@
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from respkv.backup.progress import progress_bar
 from respkv.commands.hyperloglog.encoding import registers_of
 from respkv.commands.hyperloglog.sparse import HEADER_BYTES
 from respkv.errors import CommandError
-from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
-from respkv.keyspace.rdb.streams import NeutralStream
 from respkv.keyspace.rdb.values import Neutral
-from respkv.keyspace.types.field_deadlines import NEVER
-from respkv.keyspace.types.stream import MAX_ID
+from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyReader
 from respkv.migration.unsupported import unsupported_kind
@@ -125,35 +122,8 @@ def _content(reader: KeyReader, key: bytes, dumped: Dumped | None, now_ms: int) 
     if kind := unsupported_kind(dumped[0]):
         return kind, dumped[0]
     name, content = reader.value_of(key, dumped[0])
-    if isinstance(content, ExpiringHash):
-        fields = {
-            field: value if deadline_ms == NEVER else (value, deadline_ms)
-            for field, value, deadline_ms in content.entries()
-            if deadline_ms > now_ms
-        }
-        return (name, fields) if fields else None
-    if name == "hash":
-        return name, dict(zip(content[::2], content[1::2], strict=True))
-    if name in ("set", "zset"):
-        return name, set(content)
-    if name == "stream":
-        return name, _stream_content(content)
     if name == "string" and content[:4] == b"HYLL" and len(content) > HEADER_BYTES:
         with suppress(CommandError, ValueError):  # its bytes depend on options, and on PFCOUNT
             return name, [registers_of(content)]
-    return name, content
-
-
-def _stream_content(stream: NeutralStream) -> Any:
-    """Leave out times, counters and idle consumers, in which Redis' own replicas differ too.
-
-    So do pending IDs whose entry is deleted: a claim drops them, but not before Redis 7.0.
-    """
-    entries = list(stream.entries.range(0, MAX_ID, len(stream.entries)))
-    owners = {
-        (group.name, each.entry_id): each.consumer or b""
-        for group in stream.groups
-        for each in group.pending
-        if stream.entries.entry(each.entry_id) is not None
-    }
-    return entries, stream.last_id, {group.name: group.last_id for group in stream.groups}, owners
+    content = TYPES[name].comparable(content, now_ms)
+    return None if content is None else (name, content)

@@ -18,7 +18,7 @@ from respkv.backup.history.stored import StoredHistories
 from respkv.backup.progress import progress_bar
 from respkv.backup.restore import UNFINISHED_IMPORT
 from respkv.backup.store import open_store
-from respkv.keyspace.rdb.file_writer import NeedsDialect, RdbWriter
+from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError, shown
 from respkv.remote.target import Target

@@ -8,8 +8,9 @@ from respkv.cluster.info_parser import parse_info_value
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.functions import load_libraries
 from respkv.keyspace.rdb.payload import body_bytes, version_of
-from respkv.keyspace.rdb.values import Neutral, load_value
+from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.slots import slot_of
+from respkv.keyspace.type_table.table import load_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import Server, time_ms_of
 from respkv.remote.client import Refused, RespClient

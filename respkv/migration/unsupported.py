@@ -6,9 +6,10 @@ from typing import Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.values import MODULE
+from respkv.keyspace.type_table.table import RDB_TYPES, value_kind
 from respkv.migration.errors import shown
 
-MODULE: Final = 7
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
 
@@ -50,7 +51,8 @@ def unsupported_kind(payload: bytes) -> str | None:
     if payload[0] not in (MODULE, ARRAY):
         return None
     reader = Reader(payload)
-    return skip_value(reader, reader.byte())
+    kind = value_kind(reader, reader.byte())
+    return None if kind in RDB_TYPES else skip_value(reader, kind)
 
 
 def skip_value(reader: Reader, kind: int) -> str:

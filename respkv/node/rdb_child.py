@@ -8,7 +8,7 @@ import os
 import sys
 
 import respkv.commands  # noqa: F401 - registers the value types
-from respkv.keyspace.rdb.file_writer import REDIS, RdbWriter
+from respkv.keyspace.snapshots.rdb_writer import REDIS, RdbWriter
 from respkv.keyspace.snapshots.state import load_state
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import read_snapshot, snapshots

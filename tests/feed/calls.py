@@ -4,7 +4,7 @@ from random import Random
 
 from respkv.clock import SeededRng
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, WRITE, Argv
-from respkv.keyspace.rdb.values import payload_of
+from respkv.keyspace.type_table.table import payload_of
 from tests.commands.generated_calls import CallGenerator
 
 WRITES = {

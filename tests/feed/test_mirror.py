@@ -7,8 +7,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.packing import unpack
-from respkv.keyspace.rdb.containers import neutral_of
-from respkv.keyspace.rdb.values import payload_of
+from respkv.keyspace.type_table.table import neutral_of, payload_of
 from respkv.keyspace.types.stream import Stream
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.unblock import serve_ready

@@ -1,15 +1,19 @@
 """A minimal container type, for testing how the keyspace handles non-string values."""
 
+from respkv.keyspace.rdb.primitives import pack_length, pack_string
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
+from respkv.keyspace.type_table.base import DataType
+from respkv.keyspace.type_table.table import declare
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import Container
+from respkv.semantics import SEMANTICS
 
 
 class Box(Container):
     """A list of byte strings."""
 
     type_code = 250
-    type_name = "box"
+    type_name = "Box"
 
     def __init__(self, items: list[bytes]) -> None:
         super().__init__()
@@ -36,4 +40,26 @@ class Box(Container):
         return freed
 
 
-LOADERS[Box.type_code] = lambda dumped, texts: Box(dumped.split(b",") if dumped else [])
+class BoxType(DataType):
+    """In RDB, a module type with one string."""
+
+    name = Box.type_name
+    since = SEMANTICS
+    loaders = ((Box.type_code, lambda dumped, shared: Box(dumped.split(b",") if dumped else [])),)
+    rdb_kinds = (1 << 60,)
+
+    def read_rdb(self, reader, kind, version):
+        _, content, _ = reader.length(), reader.string(), reader.length()
+        return content
+
+    def dump_rdb(self, content, version):
+        return b"\7%b\5%b\0" % (pack_length(self.rdb_kinds[0]), pack_string(content))
+
+    def value_of(self, content):
+        return Box(content.split(b","))
+
+    def content_of(self, value, now_ms):
+        return value.dump()
+
+
+declare(BoxType())

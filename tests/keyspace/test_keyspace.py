@@ -246,7 +246,7 @@ def test_dump_preserves_the_whole_state() -> None:
     assert loaded.lookup(b"grown") == b"abc"
     box = loaded.lookup(b"box")
     assert isinstance(box, Box)
-    assert (type_name(box), box.items) == ("box", [b"x", b"y"])
+    assert (type_name(box), box.items) == ("Box", [b"x", b"y"])
     loaded.select(15)
     assert loaded.deadline(b"k") == 9_000
     assert loaded.counters == keyspace.counters

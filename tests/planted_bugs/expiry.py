@@ -25,8 +25,8 @@ BUGS = [
     ),
     PlantedBug(
         "field deadline is lost in a snapshot",
-        "keyspace/types/hash.py",
-        [("[EXPIRING_CODE] = load_expiring", "[EXPIRING_CODE] = load")],
+        "keyspace/type_table/basic.py",
+        [("(EXPIRING_CODE, load_expiring)", "(EXPIRING_CODE, load_hash)")],
         profile="expiry",
     ),
     PlantedBug(

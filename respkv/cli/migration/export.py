@@ -16,7 +16,7 @@ from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, read_moment
 from respkv.cli.migration.common import TARGET_PASSWORD, URL_HELP, EventPrinter, parse_server
 from respkv.keyspace.rdb import versions
-from respkv.keyspace.rdb.file_writer import REDIS, VALKEY
+from respkv.keyspace.snapshots.rdb_writer import REDIS, VALKEY
 from respkv.migration.export import current_history, export_history, new_file
 from respkv.migration.feed.client import FeedClient
 from respkv.migration.feed.mirror import LiveExport

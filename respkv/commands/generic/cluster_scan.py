@@ -20,6 +20,7 @@ from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
 from respkv.keyspace.iteration import scan_copied
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.type_table.table import TYPES
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
@@ -28,7 +29,7 @@ from respkv.wire.streamed_reply import LONG_ITEMS
 _CURSOR: Final = re.compile(rb"([^-{]*)-\{[^}]+\}-([0-9]{1,20})")
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _TAG_LETTERS: Final = (digits + ascii_uppercase + ascii_lowercase).encode()
-_TYPES: Final = (b"string", b"list", b"set", b"zset", b"hash", b"stream")
+_TYPES: Final = [name.lower().encode() for name in TYPES]
 
 
 def parse_slot(argument: bytes) -> int:

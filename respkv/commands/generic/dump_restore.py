@@ -9,10 +9,17 @@ from respkv.errors import BadDataFormat, BadPayload, BadSyntax, BusyKey, Command
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
-from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
 from respkv.keyspace.rdb.payload import body_bytes, version_of
-from respkv.keyspace.rdb.values import STREAM_2, Neutral, load_value, payload_of
+from respkv.keyspace.rdb.values import STREAM_2, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.type_table.table import (
+    TYPES,
+    load_value,
+    neutral_of,
+    payload_of,
+    shift_times,
+    value_of,
+)
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 
@@ -38,6 +45,8 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     if ttl_ms < 0:
         raise CommandError(b"ERR Invalid TTL value, must be >= 0")
     neutral = _load(keyspace, argv[3])
+    if keyspace.context.semantics < TYPES[neutral[0]].since:
+        raise BadDataFormat
     value = packed_if_small(value_of(shift_times(neutral, -keyspace.clock_offset_ms)))
     now_ms = keyspace.to_unix_ms(keyspace.now_ms)
     deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms

@@ -104,4 +104,4 @@ def randomkey(keyspace: Keyspace, argv: Argv) -> bytes | None:
 
 def _type_at(keyspace: Keyspace, key: bytes) -> str:
     value = keyspace.peek(key)
-    return "" if value is None else type_name(value)
+    return "" if value is None else type_name(value).lower()

@@ -17,17 +17,20 @@ from respkv.http.codec.offload import offload
 from respkv.http.codec.values import patched, tag_and_members, value_member
 from respkv.http.preconditions import ALWAYS, Conditions
 from respkv.http.problems import Problem, is_denial, unavailable
+from respkv.keyspace.type_table.base import DataType
+from respkv.keyspace.type_table.table import TYPES
 
 DENIED_SECONDS: Final = 60.0  # for which `_write` avoids its script after the ACL has denied it
 
-# The command that reads a whole container, by type. Must match `_TAG`.
-_ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
-    "hash": ("HGETALL",),
-    "list": ("LRANGE", 0, -1),
-    "set": ("SMEMBERS",),
-    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
-    "stream": ("XRANGE", "-", "+"),
-}
+_CONTAINERS: Final = {name: each for name, each in TYPES.items() if each.read_command}
+
+
+def _lua_branch(declared: DataType) -> str:
+    name, *arguments = map(repr, declared.read_command)
+    call = f"redis.call({', '.join([name, 'KEYS[1]', *arguments])})"
+    items = call if declared.replies_array else f"{{{call}}}"
+    return f"if kind == '{declared.name}' then items = {items}"
+
 
 # The Lua function `tag` must agree with `tag_of` and `values.tag_and_members`.
 _TAG: Final = """
@@ -42,14 +45,10 @@ end
 local function tag()
   if kind == 'string' then return redis.sha1hex(redis.call('GET', KEYS[1])) end
   local items
-  if kind == 'hash' then items = redis.call('HGETALL', KEYS[1])
-  elseif kind == 'list' then items = redis.call('LRANGE', KEYS[1], 0, -1)
-  elseif kind == 'set' then items = redis.call('SMEMBERS', KEYS[1])
-  elseif kind == 'zset' then items = redis.call('ZRANGE', KEYS[1], 0, -1, 'WITHSCORES')
-  elseif kind == 'stream' then items = redis.call('XRANGE', KEYS[1], '-', '+') end
+  READ_ITEMS end
   return redis.sha1hex(spelled(items))
 end
-"""
+""".replace("READ_ITEMS", "\n  else".join(map(_lua_branch, _CONTAINERS.values())))
 
 # KEYS: the key. ARGV: If-Match tags, If-None-Match tags, the command, its arguments after the key.
 # Tags are separated by spaces; "*" matches any value, and "" means no condition.
@@ -106,11 +105,13 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
         else:
             return None if data is None else Stored("string", tag_of(data), data)
         kind = (await nodes.call("TYPE", key)).decode()
-        if kind in _ITEMS:
-            name, *arguments = _ITEMS[kind]
+        if declared := _CONTAINERS.get(kind):
+            name, *arguments = declared.read_command
             items, now = await nodes.pipeline([(name, key, *arguments), ("TYPE", key)])
             if isinstance(items, ResponseError) and str(items).startswith("WRONGTYPE"):
                 continue
+            if not declared.replies_array and checked(items) is not None:
+                items = [items]
             # Otherwise the key was deleted or replaced meanwhile: only a stream can be empty.
             if checked(items) or checked(now).decode() == kind == "stream":
                 encoded = await offload(tag_and_members, kind, items)

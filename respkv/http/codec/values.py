@@ -13,7 +13,7 @@ import contextlib
 import hashlib
 import json
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any, Final
 
 _JSON_BEGINS: Final = frozenset(b'{["-0123456789tfn \t\r\n')
@@ -194,8 +194,10 @@ def upstash_answer(result: Any, in_base64: bool) -> bytes:
 
 def tag_and_members(kind: str, items: list[Any]) -> bytes:
     """Return a container's ETag (40 hex digits) followed by its `"type"` and `"value"` members."""
+    from respkv.keyspace.type_table.table import TYPES  # would slow the start of every worker
+
     tag = hashlib.sha1(_serialized(items), usedforsecurity=False).hexdigest().encode()
-    shown = dumps(container_as_json(kind, items))
+    shown = dumps(TYPES[kind].as_json(items, text_or_base64))
     return b'%b"type":"%b","value":%b' % (tag, kind.encode(), shown)
 
 
@@ -207,35 +209,3 @@ def _serialized(items: list[Any]) -> bytes:
             for item in items
         ]
     )
-
-
-def container_as_json(kind: str, items: list[Any]) -> Any:
-    """Convert a hash, list, set, sorted set or stream to JSON; `items` is the RESP2 reply."""
-    if kind == "hash":
-        return _mapping(items)
-    if kind == "zset":
-        return [
-            {"member": text_or_base64(member), "score": _score(score)}
-            for member, score in _pairs(items)
-        ]
-    if kind == "stream":
-        return [{"id": entry.decode(), "fields": _mapping(fields)} for entry, fields in items]
-    return [text_or_base64(item) for item in items]
-
-
-def _pairs(items: list[bytes]) -> Iterable[tuple[bytes, bytes]]:
-    return zip(items[::2], items[1::2], strict=True)
-
-
-def _mapping(items: list[bytes]) -> Any:
-    """Return an object, or a list of pairs if a field name is binary or repeated."""
-    pairs = [[text_or_base64(name), text_or_base64(value)] for name, value in _pairs(items)]
-    names = {name for name, _ in pairs if isinstance(name, str)}
-    return dict(pairs) if len(names) == len(pairs) else pairs  # type: ignore[arg-type]
-
-
-def _score(score: bytes) -> float | int | str:
-    number = float(score)
-    if number in (float("inf"), float("-inf")):
-        return score.decode()
-    return int(number) if number.is_integer() and abs(number) < 1 << 53 else number

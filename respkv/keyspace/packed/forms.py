@@ -8,10 +8,11 @@ from respkv.keyspace.packed.hash import load_hash, pack_hash
 from respkv.keyspace.packed.list import load_list, new_packed_list
 from respkv.keyspace.packed.set import load_set, pack_set
 from respkv.keyspace.packed.zset import load_zset, pack_zset
+from respkv.keyspace.type_table.table import LOADERS
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, Container, Value
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Container, Value
 from respkv.keyspace.types.zset import ZSet
 
 _PACKED_LOADERS: Final[dict[int, Callable[[bytes, int], Packed | None]]] = {

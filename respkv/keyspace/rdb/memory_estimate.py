@@ -2,9 +2,7 @@
 
 from typing import Final
 
-from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb import hashes, values
-from respkv.keyspace.rdb.payload import FOOTER_BYTES
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.streams import STREAM_TYPES
 
@@ -16,28 +14,23 @@ _PLAIN: Final = frozenset((values.LIST, values.SET, values.ZSET, values.HASH, va
 _IN_NODES: Final = frozenset((values.LIST_QUICKLIST, values.LIST_QUICKLIST_2, *STREAM_TYPES))
 
 
-def estimate_payload_memory(payload: bytes) -> int:
-    """Return the value's estimated memory in bytes; 0 if RESTORE will refuse the payload."""
-    reader = Reader(payload, len(payload) - FOOTER_BYTES)
-    try:
-        kind = reader.byte()
-        if kind in (hashes.REDIS_TABLE, hashes.REDIS_LISTPACK):
-            reader.take(hashes.TIME_BYTES)
-        if kind in _PLAIN or kind in (hashes.VALKEY_TABLE, hashes.REDIS_TABLE):
-            return len(payload) + ITEM_BYTES * reader.count()
-        if kind not in _IN_NODES:
-            return reader.skip_string() * (PACKED_TIMES if kind != values.STRING else 1)
-        count = reader.count(least=0)
-        sampled = min(count, NODES_MAX)
-        estimate = 0
-        for _ in range(sampled):
-            times = PACKED_TIMES
-            if kind == values.LIST_QUICKLIST_2:
-                if reader.length() == values.NODE_PLAIN:
-                    times = 1
-            elif kind != values.LIST_QUICKLIST:
-                reader.skip_string()  # the node's first id
-            estimate += reader.skip_string() * times
-        return estimate * count // max(sampled, 1)
-    except BadDataFormat:
-        return 0
+def estimate_memory(reader: Reader, kind: int) -> int:
+    """Return the estimated bytes of a value in one of Redis' encodings, or raise BadDataFormat."""
+    if kind in (hashes.REDIS_TABLE, hashes.REDIS_LISTPACK):
+        reader.take(hashes.TIME_BYTES)
+    if kind in _PLAIN or kind in (hashes.VALKEY_TABLE, hashes.REDIS_TABLE):
+        return len(reader.data) + ITEM_BYTES * reader.count()
+    if kind not in _IN_NODES:
+        return reader.skip_string() * (PACKED_TIMES if kind != values.STRING else 1)
+    count = reader.count(least=0)
+    sampled = min(count, NODES_MAX)
+    estimate = 0
+    for _ in range(sampled):
+        times = PACKED_TIMES
+        if kind == values.LIST_QUICKLIST_2:
+            if reader.length() == values.NODE_PLAIN:
+                times = 1
+        elif kind != values.LIST_QUICKLIST:
+            reader.skip_string()  # the node's first id
+        estimate += reader.skip_string() * times
+    return estimate * count // max(sampled, 1)

@@ -11,7 +11,7 @@ from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
 from respkv.keyspace.types.memory_estimate import strings_overhead
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container, Value
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container, Value
 
 HASH_BYTES: Final = 420  # an empty one
 EXPIRING_CODE: Final = 6  # of a dump that ends with the deadlines, u64 for each field
@@ -202,7 +202,3 @@ def load_expiring(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
     deadlines = unpack_from(f"<{len(hash_)}Q", dumped, len(dumped) - 8 * len(hash_))
     hash_.ensure_deadlines().set_all(array("Q", deadlines))
     return hash_
-
-
-LOADERS[Hash.type_code] = load
-LOADERS[EXPIRING_CODE] = load_expiring

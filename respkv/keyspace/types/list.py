@@ -9,7 +9,7 @@ from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, Container
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
 LIST_BYTES: Final = 200
@@ -352,6 +352,3 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> List:
     for items in unpack_parts(dumped, 4, count, shared):
         list_.push(items, left=False)
     return list_
-
-
-LOADERS[List.type_code] = load

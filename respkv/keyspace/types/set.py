@@ -8,7 +8,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
 
 SET_BYTES: Final = 320  # an empty one
 DIGITS_MAX: Final = 19  # of a 64-bit integer
@@ -182,6 +182,3 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Set:
     set_.members.extend(members)
     set_.payload_bytes = sum(map(len, members))
     return set_
-
-
-LOADERS[Set.type_code] = load

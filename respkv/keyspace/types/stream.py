@@ -14,7 +14,7 @@ from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.stream_groups import UNKNOWN, Group, hashed_id, load_group
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
 from respkv.keyspace.types.stream_producers import Producers, load_producers
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import Container
 
 EXTENDED_CODE: Final = 7  # the type code of a dump with state that semantics before 5 lack
 STREAM_BYTES: Final = 450  # an empty one
@@ -405,6 +405,3 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
     if at < len(dumped):
         stream.producers = load_producers(dumped, at)
     return stream
-
-
-LOADERS[Stream.type_code] = LOADERS[EXTENDED_CODE] = load

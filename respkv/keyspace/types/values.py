@@ -2,10 +2,9 @@
 
 A string is `bytes`. After APPEND or SETRANGE changed it in place it is a `bytearray`, and above 1
 MiB a `LongString`. Every other type is a `Container` subclass in its own module, which this module
-does not import.
+does not import. `keyspace/type_table` declares each type to the rest of the code.
 """
 
-from collections.abc import Callable
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.long_string import LongString
@@ -71,7 +70,7 @@ class Container:
         return self.type_code
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        """Serialize the content, order included, in the form that `LOADERS[dump_code()]` reads.
+        """Serialize the content, order included, in the form that its declared loader reads.
 
         `packer` may replace strings that are shared with other values by references. The loader
         receives those strings as an argument.
@@ -85,10 +84,6 @@ class Container:
 
 StringValue = bytes | bytearray | LongString
 Value = StringValue | Container
-
-# Deserializers by type code; each takes the dump and the shared strings written before it. Each
-# container's module registers its own.
-LOADERS: Final[dict[int, Callable[..., Container]]] = {}
 
 
 def type_name(value: Value) -> str:

@@ -9,7 +9,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
-from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 
 ENTRY_BYTES: Final = 28  # a score, and an entry in the score index
@@ -209,6 +209,3 @@ def load(dumped: bytes, shared: Sequence[bytes] = ()) -> ZSet:
     (count,) = unpack_from("<I", dumped)
     scores = list(unpack_from(f"<{count}d", dumped, 4))
     return zset_of(unpack_items(dumped, 4 + 8 * count, count, shared), scores)
-
-
-LOADERS[ZSet.type_code] = load

@@ -9,8 +9,8 @@ from respkv.admin.feed import FEED
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
-from respkv.keyspace.rdb.values import dump_value, load_value
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_8, VALKEY_9, is_valkey
+from respkv.keyspace.type_table.table import dump_value, load_value
 from respkv.keyspace.types.feed import FEED_NAME
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call

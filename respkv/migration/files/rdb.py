@@ -15,12 +15,12 @@ from respkv.keyspace.rdb.file_format import (
 )
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.values import LIST, STRING, ZSET_2, Neutral, read_value
+from respkv.keyspace.rdb.values import LIST, MODULE, STRING, ZSET_2, Neutral
 from respkv.keyspace.rdb.versions import is_known, is_valkey
+from respkv.keyspace.type_table.table import RDB_TYPES, read_value, value_kind
 from respkv.migration.errors import BadFile, shown
 from respkv.migration.unsupported import (
     ARRAY,
-    MODULE,
     Unsupported,
     skip_module,
     skip_module_items,
@@ -46,7 +46,6 @@ _COMPRESSORS: Final = {
 }
 _PREAMBLE: Final = re.compile(rb"aof-(preamble|base)\xc0\x01")  # commands may follow the checksum
 _END_MARK: Final = re.compile(rb"[0-9a-f]{40}")  # `redis-cli --rdb -` leaves it in its output
-_TYPES: Final = frozenset((*range(6), *range(9, 28)))
 _VALKEY_TYPE_MAX: Final = 22
 _IGNORED_NUMBERS: Final = {opcodes.IDLE: 1, opcodes.DATABASE_SIZES: 2, opcodes.SLOT_SIZES: 3}
 
@@ -142,7 +141,8 @@ class RdbFile:
 
     def _read_value(self, reader: Reader, kind: int, key: bytes, start: int) -> Neutral | None:
         is_valid = kind <= _VALKEY_TYPE_MAX or not is_valkey(self.version)
-        if is_valid and kind in _TYPES:
+        kind = value_kind(reader, kind)
+        if is_valid and kind in RDB_TYPES:
             if LIST <= kind <= ZSET_2 and reader.data[reader.at : reader.at + 1] == b"\0":
                 reader.at += 1  # bugs of old servers left empty containers, which Redis skips too
                 return None

@@ -5,18 +5,16 @@ from typing import Final
 
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
 from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.values import Neutral, dump_value
+from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8
+from respkv.keyspace.type_table.base import PIECE_BYTES
+from respkv.keyspace.type_table.table import dump_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
 from respkv.migration.target.translation import GEO_STORES, Translator, Write
 from respkv.remote.client import Refused, pack_command
-from respkv.remote.large_values import (
-    PIECE_BYTES,
-    temporary_key,
-    writing_commands,
-)
+from respkv.remote.large_values import temporary_key, writing_commands
 from respkv.wire.run import Argv
 
 SMALL_BYTES: Final = PIECE_BYTES // EXPANSION_MAX  # encoded; such a value fits into one command

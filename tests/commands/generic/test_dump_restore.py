@@ -8,13 +8,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.errors import BadDataFormat, BadPayload
-from respkv.keyspace.rdb.containers import value_of
 from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.lzf import decompress
 from respkv.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
-from respkv.keyspace.rdb.values import load_value
+from respkv.keyspace.type_table.table import load_value, value_of
 from tests.commands.comparison import comparable, parse, replies_test, shared
 from tests.commands.reference import Ours, Reference, Served, split
 from tests.keyspace.listpacks import pack_listpack

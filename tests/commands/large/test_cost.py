@@ -7,7 +7,7 @@ import pytest
 
 from respkv.commands.cost import estimate_cost
 from respkv.commands.table import EXPANDS, resolve
-from respkv.keyspace.rdb.memory_estimate import estimate_payload_memory
+from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
 from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
 from tests.commands.reference import Argv, Ours, Reference, Served, Server

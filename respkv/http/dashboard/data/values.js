@@ -126,12 +126,12 @@ export async function showValue(pane, key, { onChange, onGone }) {
     const [ttl, memory, size] = await Promise.all([
       command("PTTL", key),
       command("MEMORY", "USAGE", key).catch(() => null), // the user may lack this permission alone
-      command(KINDS[kind]?.size ?? "STRLEN", key),
+      kind === "string" ? command("STRLEN", key) : KINDS[kind] && command(KINDS[kind].size, key),
     ]);
     const body = kind === "string" ? await text(key, size, again) : await members(KINDS[kind], key, again);
     if (kind === "stream") body.unshift(await consumerGroups(key), h("h3", null, "Entries, newest first"));
     if (!isShown()) return;
-    const content = kind === "string" ? bytes(size) : plural(size, KINDS[kind].member);
+    const content = kind === "string" ? bytes(size) : KINDS[kind] ? plural(size, KINDS[kind].member) : "unknown size";
     fill(
       pane,
       heading(

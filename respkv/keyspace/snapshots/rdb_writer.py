@@ -7,13 +7,13 @@ from respkv.clock import shifted_ms
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb import file_format as opcodes
-from respkv.keyspace.rdb.containers import neutral_of, shift_times
 from respkv.keyspace.rdb.file_format import CHECKSUM_BYTES, HEADER_BYTES, header_of
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import pack_length, pack_string, pack_strings
-from respkv.keyspace.rdb.values import Neutral, dump_value, needed_version
+from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
+from respkv.keyspace.type_table.table import TYPES, dump_value, neutral_of, shift_times
 from respkv.keyspace.types.hash import has_only_expired_fields
 
 REDIS: Final = "redis"
@@ -77,7 +77,7 @@ class RdbWriter:
                     yield STEP_KEYS
 
     def _version_for(self, key: bytes, value: Neutral) -> int:
-        version = needed_version(value)
+        version = TYPES[value[0]].needed_version(value[1])
         if isinstance(value[1], ExpiringHash):
             if self._dialect is None:
                 raise NeedsDialect(key)

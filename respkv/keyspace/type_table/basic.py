@@ -1,0 +1,326 @@
+"""Declares strings, lists, sets, sorted sets and hashes."""
+
+from array import array
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import Any, Final
+
+from respkv.clock import shifted_ms
+from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb import hashes
+from respkv.keyspace.rdb import values as rdb
+from respkv.keyspace.rdb.hashes import ExpiringHash
+from respkv.keyspace.rdb.primitives import (
+    Reader,
+    pack_double,
+    pack_length,
+    pack_string,
+    pack_strings,
+)
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
+from respkv.keyspace.type_table.base import (
+    PIECE_BYTES,
+    Command,
+    DataType,
+    Dump,
+    Text,
+    hashed,
+    mixed,
+)
+from respkv.keyspace.types.field_deadlines import NEVER
+from respkv.keyspace.types.hash import EXPIRING_CODE, Hash, load_expiring
+from respkv.keyspace.types.hash import load as load_hash
+from respkv.keyspace.types.list import List
+from respkv.keyspace.types.list import load as load_list
+from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.set import load as load_set
+from respkv.keyspace.types.values import StringValue
+from respkv.keyspace.types.zset import ZSet, zset_of
+from respkv.keyspace.types.zset import load as load_zset
+
+PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
+
+Scored = list[tuple[bytes, float]]
+Fields = list[bytes] | ExpiringHash
+
+
+class StringType(DataType):
+    """The content is bytes. Snapshots and REST have their own paths for strings."""
+
+    name = "string"
+    rdb_kinds = (rdb.STRING,)
+    object_type = 0
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> bytes:
+        return reader.string()
+
+    def dump_rdb(self, content: bytes, version: int) -> bytes:
+        return b"\0" + pack_string(content)
+
+    def value_of(self, content: bytes) -> bytes:
+        return content
+
+    def content_of(self, value: StringValue, now_ms: int) -> bytes:
+        return bytes(value)
+
+    def digest(self, digest: int, value: StringValue) -> int:
+        return mixed(digest, bytes(value))
+
+    def building_commands(self, key: bytes, content: bytes, dump: Dump) -> Iterator[Command]:
+        for at in range(0, len(content), PIECE_BYTES):
+            yield b"APPEND", key, content[at : at + PIECE_BYTES]
+
+
+class _Collection(DataType):
+    """A type whose elements one command adds.
+
+    respkv writes the first of `rdb_kinds`, the plain encoding: every Redis version reads that, and
+    compacts it according to its own limits.
+    """
+
+    add_command: bytes
+    width = 1  # arguments for each element
+
+    def arguments(self, content: list[Any]) -> list[bytes]:
+        return content
+
+    def dump_rdb(self, content: Any, version: int) -> bytes:
+        count = pack_length(len(content) // self.width)
+        return b"%c%b%b" % (self.rdb_kinds[0], count, pack_strings(content))
+
+    def adding_command(self, key: bytes, content: Any) -> Command | None:
+        return (self.add_command, key, *self.arguments(content)) if type(content) is list else None
+
+    def building_commands(self, key: bytes, content: Any, dump: Dump) -> Iterator[Command]:
+        for piece in _pieces(self.arguments(content), self.width):
+            yield self.add_command, key, *piece
+
+
+class ListType(_Collection):
+    """The content is a list of bytes."""
+
+    name = List.type_name
+    loaders = ((List.type_code, load_list),)
+    rdb_kinds = (rdb.LIST, rdb.LIST_ZIPLIST, rdb.LIST_QUICKLIST, rdb.LIST_QUICKLIST_2)
+    object_type = 1
+    add_command = b"RPUSH"
+    read_command = ("LRANGE", 0, -1)
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> list[bytes]:
+        return _checked(rdb.list_items(kind, reader), 1)
+
+    def value_of(self, items: list[bytes]) -> List:
+        return List(items)
+
+    def content_of(self, value: List, now_ms: int) -> list[bytes]:
+        return value.all()
+
+    def digest(self, digest: int, value: List) -> int:
+        for item in chain.from_iterable(value.parts()):
+            digest = mixed(digest, item)
+        return digest
+
+
+class SetType(_Collection):
+    """The content is a list of bytes."""
+
+    name = Set.type_name
+    loaders = ((Set.type_code, load_set),)
+    rdb_kinds = (rdb.SET, rdb.SET_INTSET, rdb.SET_LISTPACK)
+    object_type = 2
+    add_command = b"SADD"
+    is_idempotent = True
+    read_command = ("SMEMBERS",)
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> list[bytes]:
+        return _checked(rdb.set_items(kind, reader), 1)
+
+    def value_of(self, members: list[bytes]) -> Set:
+        set_ = Set()
+        if set_.add_all(members) != len(members):
+            raise BadDataFormat
+        return set_
+
+    def content_of(self, value: Set, now_ms: int) -> list[bytes]:
+        return value.members.items
+
+    def digest(self, digest: int, value: Set) -> int:
+        for member in value.members.items:
+            digest ^= hashed(member)
+        return digest
+
+    def comparable(self, content: list[bytes], now_ms: int) -> Any:
+        return set(content)
+
+
+class ZSetType(_Collection):
+    """The content is [(member, score), ...]."""
+
+    name = ZSet.type_name
+    loaders = ((ZSet.type_code, load_zset),)
+    rdb_kinds = (rdb.ZSET_2, rdb.ZSET, rdb.ZSET_ZIPLIST, rdb.ZSET_LISTPACK)
+    object_type = 3
+    add_command = b"ZADD"
+    width = 2
+    is_idempotent = True
+    read_command = ("ZRANGE", 0, -1, "WITHSCORES")
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> Scored:
+        scored = rdb.scored_members(kind, reader)
+        if not scored or any([score != score for _, score in scored]):
+            raise BadDataFormat
+        return scored
+
+    def dump_rdb(self, content: Scored, version: int) -> bytes:
+        parts = [b"%c" % rdb.ZSET_2, pack_length(len(content))]
+        for member, score in content:
+            parts += (pack_string(member), pack_double(score))
+        return b"".join(parts)
+
+    def value_of(self, scored: Scored) -> ZSet:
+        zset = zset_of([member for member, _ in scored], [score for _, score in scored])
+        if len(zset.members.positions) < len(scored):
+            raise BadDataFormat
+        return zset
+
+    def content_of(self, value: ZSet, now_ms: int) -> Scored:
+        return list(zip(value.members.items, value.scores, strict=True))
+
+    def digest(self, digest: int, value: ZSet) -> int:
+        for member, score in zip(value.members.items, value.scores, strict=True):
+            digest ^= _pair_digest(member, b"%.17g" % score)
+        return digest
+
+    def arguments(self, content: Scored) -> list[bytes]:
+        return [word for member, score in content for word in (b"%r" % score, member)]
+
+    def comparable(self, content: Scored, now_ms: int) -> Any:
+        return set(content)
+
+    def as_json(self, items: list[bytes], text: Text) -> Any:
+        return [{"member": text(member), "score": _score(score)} for member, score in _pairs(items)]
+
+
+class HashType(_Collection):
+    """The content is [field, value, ...], or an `ExpiringHash` if a field has a deadline."""
+
+    name = Hash.type_name
+    loaders = ((Hash.type_code, load_hash), (EXPIRING_CODE, load_expiring))
+    rdb_kinds = (
+        *(rdb.HASH, rdb.HASH_ZIPMAP, rdb.HASH_ZIPLIST, rdb.HASH_LISTPACK),
+        *hashes.EXPIRING_HASH_TYPES,
+    )
+    object_type = 4
+    add_command = b"HSET"
+    width = 2
+    is_idempotent = True
+    read_command = ("HGETALL",)
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> Fields:
+        if kind in hashes.EXPIRING_HASH_TYPES:
+            return hashes.load_expiring_hash(reader, kind, version).simplified()
+        return _checked(rdb.hash_items(kind, reader), 2)
+
+    def dump_rdb(self, content: Fields, version: int) -> bytes:
+        if isinstance(content, ExpiringHash):
+            if version >= REDIS_7_4:
+                return hashes.dump_expiring_hash(content, version)
+            content = content.items
+        return super().dump_rdb(content, version)
+
+    def value_of(self, content: Fields) -> Hash:
+        items = content.items if isinstance(content, ExpiringHash) else content
+        hash_ = Hash()
+        if hash_.set_all(items) * 2 != len(items):
+            raise BadDataFormat
+        if isinstance(content, ExpiringHash):
+            hash_.ensure_deadlines().set_all(array("Q", content.deadlines))
+        return hash_
+
+    def content_of(self, value: Hash, now_ms: int) -> Fields:
+        if value.deadlines is not None:
+            live = ExpiringHash([], [])
+            for at, deadline_ms in enumerate(value.deadlines.by_position):
+                if deadline_ms >= now_ms:
+                    live.items += (value.fields.items[at], value.values[at])
+                    live.deadlines.append(deadline_ms)
+            return live.simplified()
+        items = value.fields.items * 2
+        items[::2] = value.fields.items
+        items[1::2] = value.values
+        return items
+
+    def needed_version(self, content: Fields) -> int:
+        return VALKEY_9 if isinstance(content, ExpiringHash) else REDIS_7_0
+
+    def shift_times(self, content: Fields, by_ms: int) -> None:
+        if isinstance(content, ExpiringHash):
+            content.deadlines = [
+                at if at == NEVER else max(shifted_ms(at, by_ms), 0) for at in content.deadlines
+            ]
+
+    def digest(self, digest: int, value: Hash) -> int:
+        for field, content in zip(value.fields.items, value.values, strict=True):
+            digest ^= _pair_digest(field, content)
+        return digest
+
+    def building_commands(self, key: bytes, content: Fields, dump: Dump) -> Iterator[Command]:
+        if not isinstance(content, ExpiringHash):
+            yield from super().building_commands(key, content, dump)
+            return
+        by_deadline: dict[int, list[bytes]] = {}
+        for field, value, deadline_ms in content.entries():
+            by_deadline.setdefault(deadline_ms, []).extend((field, value))
+        for deadline_ms, items in by_deadline.items():
+            expiry = () if deadline_ms == NEVER else (b"PXAT", deadline_ms)
+            for piece in _pieces(items, 2):
+                yield b"HSETEX", key, *expiry, b"FIELDS", len(piece) // 2, *piece
+
+    def comparable(self, content: Fields, now_ms: int) -> Any:
+        if not isinstance(content, ExpiringHash):
+            return dict(_pairs(content))
+        return {
+            field: value if deadline_ms == NEVER else (value, deadline_ms)
+            for field, value, deadline_ms in content.entries()
+            if deadline_ms > now_ms
+        } or None
+
+    def as_json(self, items: list[bytes], text: Text) -> Any:
+        return fields_as_json(items, text)
+
+
+def fields_as_json(items: list[bytes], text: Text) -> Any:
+    """Return an object, or a list of pairs if a field name is binary or repeated."""
+    pairs = [[text(name), text(value)] for name, value in _pairs(items)]
+    names = {name for name, _ in pairs if isinstance(name, str)}
+    return dict(pairs) if len(names) == len(pairs) else pairs
+
+
+def _pairs(items: list[bytes]) -> Iterator[tuple[bytes, bytes]]:
+    return zip(items[::2], items[1::2], strict=True)
+
+
+def _score(score: bytes) -> float | int | str:
+    number = float(score)
+    if number in (float("inf"), float("-inf")):
+        return score.decode()
+    return int(number) if number.is_integer() and abs(number) < 1 << 53 else number
+
+
+def _pair_digest(first: bytes, second: bytes) -> int:
+    return hashed(mixed(mixed(0, first), second).to_bytes(20, "big"))
+
+
+def _checked(items: list[bytes], width: int) -> list[bytes]:
+    if not items or len(items) % width:
+        raise BadDataFormat
+    return items
+
+
+def _pieces(items: Sequence[bytes], width: int) -> Iterator[Sequence[bytes]]:
+    start = size = 0
+    for end in range(width, len(items) + 1, width):
+        size += sum(map(len, items[end - width : end]))
+        if size >= PIECE_BYTES or end - start >= PIECE_ITEMS or end == len(items):
+            yield items[start:end]
+            start, size = end, 0

@@ -1,0 +1,110 @@
+"""The table of data types, and the operations that take a value of any type."""
+
+from typing import Final
+
+from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.payload import FOOTER_BYTES, seal
+from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.streams import dump_trailer, load_trailer
+from respkv.keyspace.rdb.values import MODULE, Neutral
+from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.type_table.base import DataType, Loader
+from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
+from respkv.keyspace.type_table.stream import StreamType
+from respkv.keyspace.types.values import Container, Value, type_name
+
+TYPES: Final[dict[str, DataType]] = {}  # by name
+LOADERS: Final[dict[int, Loader]] = {}  # by the code of a dump
+RDB_TYPES: Final[dict[int, DataType]] = {}  # by the result of `value_kind`
+
+
+def declare(*types: DataType) -> None:
+    """Add types to the table. It is filled here, so that nodes and tools all have the same."""
+    for each in types:
+        TYPES[each.name] = each
+        LOADERS.update(each.loaders)
+        RDB_TYPES.update(dict.fromkeys(each.rdb_kinds, each))
+
+
+declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType())
+
+
+def value_kind(reader: Reader, type_byte: int) -> int:
+    """Return the type byte; or, if the ID of a declared module type follows, read and return it."""
+    if type_byte == MODULE:
+        start, module_id = reader.at, reader.length()
+        if module_id > 255 and module_id in RDB_TYPES:
+            return module_id
+        reader.at = start
+    return type_byte
+
+
+def load_value(
+    body: bytes, size: int = -1, version: int = REDIS_7_0, with_trailer: bool = True
+) -> Neutral:
+    """Return the value in the first `size` bytes; bytes after it are ignored, as in Redis.
+
+    The exception is the trailer that `payload_of` gives a stream, if `with_trailer`.
+
+    Raises:
+        BadDataFormat: there is no value, or it is empty.
+    """
+    reader = Reader(body, size)
+    value = read_value(reader, value_kind(reader, reader.byte()), version)
+    if with_trailer and value[0] == "stream":
+        load_trailer(reader, value[1])
+    return value
+
+
+def read_value(reader: Reader, kind: int, version: int) -> Neutral:
+    """Read exactly one value of the type `kind`, as that RDB version defines it.
+
+    Raises:
+        BadDataFormat: the type is unknown, or the value is malformed or empty.
+    """
+    declared = RDB_TYPES.get(kind)
+    if declared is None:
+        raise BadDataFormat
+    return declared.name, declared.read_rdb(reader, kind, version)
+
+
+def payload_of(value: Neutral) -> bytes:
+    """Return the payload for DUMP and RESTORE."""
+    version = TYPES[value[0]].needed_version(value[1])
+    body = dump_value(value, version)
+    if value[0] == "stream" and version == REDIS_7_0:
+        body += dump_trailer(value[1])
+    return seal(body, version)
+
+
+def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
+    """Serialize a neutral value for `load_value`; state that the version lacks is dropped."""
+    return TYPES[value[0]].dump_rdb(value[1], version)
+
+
+def estimate_payload_memory(payload: bytes) -> int:
+    """Return the value's estimated memory in bytes; 0 if RESTORE will refuse the payload."""
+    reader = Reader(payload, len(payload) - FOOTER_BYTES)
+    try:
+        kind = value_kind(reader, reader.byte())
+        return RDB_TYPES[kind].rdb_memory(reader, kind) if kind in RDB_TYPES else 0
+    except BadDataFormat:
+        return 0
+
+
+def value_of(neutral: Neutral) -> Value:
+    """Return the value to store in the keyspace; raise BadDataFormat if an element is repeated."""
+    return TYPES[neutral[0]].value_of(neutral[1])
+
+
+def neutral_of(value: Value, now_ms: int = 0) -> Neutral:
+    """Return the neutral form of a value, without the hash fields that have expired by `now_ms`."""
+    name, unpacked = type_name(value), value.unpacked() if isinstance(value, Container) else value
+    return name, TYPES[name].content_of(unpacked, now_ms)
+
+
+def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
+    """Shift a value's timestamps in place: payloads use Unix time, the keyspace log time."""
+    if by_ms:
+        TYPES[neutral[0]].shift_times(neutral[1], by_ms)
+    return neutral
