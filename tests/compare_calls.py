@@ -242,7 +242,7 @@ def cluster_calls(local_cluster: LocalCluster) -> Compared:
     third = local_cluster.nodes[2].call("CLUSTER", "MYID").decode()
     for line in CLUSTER_CALLS.strip().splitlines():
         argv = split(line.replace("$ID", third).replace("$PORT", f"{local_cluster.nodes[2].port}"))
-        for _ in range(50):
+        for _ in range(int(WAIT_TIMEOUT_SECONDS / 0.1)):
             reply, others = [normalized(node.call(*argv)) for node in local_cluster.nodes[:2]]
             if reply == others:
                 break

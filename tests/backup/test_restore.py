@@ -21,7 +21,7 @@ from tests.backup.tools import (
 )
 from tests.backup.workload import FAR_DEADLINE_MS, write_sample
 from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import TimedOut, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -159,6 +159,8 @@ def test_keys_that_have_expired_since_come_back_only_with_shifted_deadlines(sour
         source.run("SET brief value PX 1500", "SET mark 1")
         deadline_ms, lasting_ms = source.run("PEXPIRETIME brief", "PEXPIRETIME lasting")
         source.run("DEL mark")
+        if source.run("EXISTS brief") == [0]:
+            raise TimedOut("the key expired before the moment to restore")
         follow.stop()
     wait_past(deadline_ms)
     before = "--before", logged_writes(url, "--command", "del")[0]["id"]

@@ -86,7 +86,7 @@ def status_at(port, path="/openapi.json", password=""):
     if password:
         request.add_header("Authorization", f"Bearer {password}")
     try:
-        with urllib.request.urlopen(request, timeout=5) as response:
+        with urllib.request.urlopen(request, timeout=WAIT_TIMEOUT_SECONDS) as response:
             json.load(response)
             return response.status
     except urllib.error.HTTPError as error:

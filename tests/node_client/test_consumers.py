@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from tests.harness.local_cluster import LocalCluster
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node_client.scripts import HERE
 
 pytestmark = pytest.mark.ecosystem
@@ -20,9 +20,9 @@ Lines = queue.Queue[str]
 
 
 @contextlib.contextmanager
-def node_consumers(client: str, port: int, keys: list[str], lines: Lines) -> Iterator[None]:
+def node_consumers(client: str, ports: str, keys: list[str], lines: Lines) -> Iterator[None]:
     """Run a Node.js script that blocks on all keys, and forward its output to `lines`."""
-    command = ["node", str(HERE / "consumers.mjs"), client, str(port), *keys]
+    command = ["node", str(HERE / "consumers.mjs"), client, ports, *keys]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as run:
@@ -60,6 +60,7 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
         contextlib.ExitStack() as consumers,
     ):
         port = local_cluster.nodes[0].port
+        ports = ",".join(str(node.port) for node in local_cluster.nodes)
         keys = {
             client: [
                 local_cluster.key_led_by(node, client).decode() for node in local_cluster.nodes
@@ -67,7 +68,7 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
             for client in ("ioredis", "node-redis", "redis-py")
         }
         for client in ("ioredis", "node-redis"):
-            consumers.enter_context(node_consumers(client, port, keys[client], lines))
+            consumers.enter_context(node_consumers(client, ports, keys[client], lines))
         threads = [
             threading.Thread(target=consume, args=(port, key, lines)) for key in keys["redis-py"]
         ]
@@ -83,8 +84,13 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
             received = {lines.get(timeout=WAIT_TIMEOUT_SECONDS) for _ in expected}
             assert received == expected
 
+        def are_all_blocked() -> bool:
+            blocked = sum(node.blocked_clients() for node in local_cluster.nodes)
+            return blocked >= sum(map(len, keys.values()))
+
         deliver_to_all("first")
         for number, node in enumerate(local_cluster.nodes):
+            wait_until(lambda: are_all_blocked() or not lines.empty())
             assert node.stop() == 0
             local_cluster.wait_ready()
             deliver_to_all(f"without-{number}")

@@ -110,7 +110,7 @@ class Rounds:
             for writer in range(self._writers)
         ]
         try:
-            await asyncio.sleep(BEFORE_SECONDS)
+            await asyncio.gather(asyncio.sleep(BEFORE_SECONDS), context.served())
             await fault(context)
             enough = seen.acknowledged + AFTER_WRITES
             await until(lambda: seen.acknowledged >= enough, self._logs)

@@ -68,7 +68,7 @@ async def _write(ports: list[int], measured: Measurements, writers: int, until: 
     async def write(number: int) -> None:
         connections = {port: await Connection.open(port) for port in set(ports)}
         serial = 0
-        while time.monotonic() < until:
+        while time.monotonic() < until or not measured.writes:
             serial += 1
             key = b"key:%d" % (number * 1_000 + serial % 1_000)
             begun = time.monotonic()
@@ -92,7 +92,7 @@ def _run_reader(
 
     async def read() -> None:
         connections = [await Connection.open(port) for port in nodes]
-        while time.monotonic() < until:
+        while time.monotonic() < until or not figures[1]:  # type: ignore[index]
             found = 0
             for connection in connections:
                 begun = time.monotonic()

@@ -21,10 +21,9 @@ import redis.asyncio
 
 from respkv.keyspace.slots import slot_of
 from tests.harness.local_cluster import LocalCluster, LocalNode
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
 
 KEYS: Final = 64  # per writer, spread over the slots
-SETTLED_BY_SECONDS: Final = 60.0
-BEFORE_SECONDS: Final = 1.0
 
 
 @dataclass
@@ -75,6 +74,7 @@ class Writers:
     def __init__(self, local_cluster: LocalCluster, count: int, result: RollingResult) -> None:
         self._port = local_cluster.nodes[0].port
         self._rolled = result
+        self._key_count = 2 * count * KEYS
         self._stop = threading.Event()
         self._threads = [
             threading.Thread(target=self._write, args=(number,)) for number in range(count)
@@ -84,12 +84,26 @@ class Writers:
     def __enter__(self) -> "Writers":
         for thread in self._threads:
             thread.start()
+        try:
+            self.wait_for_all_keys()
+        except BaseException:
+            self.__exit__()
+            raise
         return self
 
     def __exit__(self, *_: object) -> None:
         self._stop.set()
         for thread in self._threads:
             thread.join()
+
+    def wait_for_all_keys(self) -> None:
+        """Wait until every writer has written each of its keys once more."""
+        result = self._rolled
+        before = result.acknowledged.copy().items()
+        wait_until(
+            lambda: len(result.acknowledged.copy().items() - before) == self._key_count,
+            lambda: "\n".join(result.errors),
+        )
 
     def _key(self, name: str, serial: int) -> bytes:
         return f"{name}:{serial % KEYS}".encode()
@@ -146,7 +160,6 @@ def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingRe
     with LocalCluster(directory, *options, default_timeout=True) as local_cluster:
         shares = shares_of(local_cluster)
         with Writers(local_cluster, writers, result):
-            time.sleep(BEFORE_SECONDS)
             for _ in range(rounds):
                 for number, node in enumerate(local_cluster.nodes, 1):
                     during(result, f"stop {number}", lambda node=node: stop(node))
@@ -161,12 +174,13 @@ def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingRe
 
 
 def during(result: RollingResult, name: str, act: Callable[[], object]) -> None:
-    """Run an action on the cluster, and record it as a new phase."""
+    """Run an action on the cluster, as a new phase that lasts for at least one write."""
     phase = Phase(name)
     result.phases.append(phase)
     begun = time.monotonic()
     act()
     phase.seconds = time.monotonic() - begun
+    wait_until(lambda: phase.calls or result.errors, lambda: f"no write succeeds after {name}")
 
 
 def stop(node: LocalNode) -> None:
@@ -178,10 +192,10 @@ def stop(node: LocalNode) -> None:
 def start(local_cluster: LocalCluster, node: LocalNode, shares: dict[int, int]) -> None:
     """Start a node, and wait until leadership is distributed as in `shares` again."""
     node.start()
-    ends = time.monotonic() + SETTLED_BY_SECONDS
+    ends = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while shares_of(local_cluster) != shares:
         if time.monotonic() > ends:
-            raise RuntimeError(f"{shares_of(local_cluster)}, not {shares}:\n{node.log_text()}")
+            raise TimedOut(f"{shares_of(local_cluster)}, not {shares}:\n{node.log_text()}")
         time.sleep(0.05)
 
 

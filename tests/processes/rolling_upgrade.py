@@ -13,7 +13,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -28,7 +27,6 @@ from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.releases import semantics_of, unpack
 from tests.harness.wait import wait_until
 from tests.processes.rolling import (
-    BEFORE_SECONDS,
     Phase,
     RollingResult,
     Writers,
@@ -129,8 +127,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
         shares = shares_of(local_cluster)
         workload = MixedWorkload(local_cluster)
         released_semantics = semantics_of(released)
-        with Writers(local_cluster, writers, result):
-            time.sleep(BEFORE_SECONDS)
+        with Writers(local_cluster, writers, result) as load:
             for name, source in (("up", None), ("down", released), ("up again", None)):
                 for number, node in enumerate(local_cluster.nodes, 1):
                     if name == "down" and number == 1:  # so it loads the newer version's snapshot
@@ -158,7 +155,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
             for node in local_cluster.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
             workload.check()
-            time.sleep(BEFORE_SECONDS)
+            load.wait_for_all_keys()
         read_back(local_cluster, result)
         result.errors += local_cluster.errors_logged()
     return result

@@ -1,13 +1,15 @@
 """Redirects and slot maps just after a node is killed, or while it shuts down."""
 
 import socket
+import time
 from pathlib import Path
 
 import pytest
 
+from respkv.node.multiraft.leadership_transfer import REDIRECTING_QUIET_SECONDS
 from respkv.wire.run import encode_command
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -57,11 +59,19 @@ def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
         with socket.create_connection(
             ("127.0.0.1", stopping.port), WAIT_TIMEOUT_SECONDS
         ) as connection:
+            connection.sendall(b"PING\r\n")
+            assert replies_of(connection, 1) == [b"PONG"]
+            quiet_until = time.monotonic() + REDIRECTING_QUIET_SECONDS
             stopping.process.terminate()
             moved = []
             while len(moved) < 20:
                 connection.sendall(encode_command([b"SET", keys[len(moved)], b"v"]))
-                reply = str(replies_of(connection, 1)[0])
+                try:
+                    reply = str(replies_of(connection, 1)[0])
+                except ConnectionResetError:
+                    reply = "closed"
+                if reply == "closed" and time.monotonic() > quiet_until:
+                    raise TimedOut(f"the node exited after {len(moved)} redirects")
                 assert reply == "b'OK'" or reply.startswith("MOVED "), reply
                 if reply.startswith("MOVED "):
                     moved.append(reply)

@@ -34,8 +34,8 @@ def test_counters_expiry_and_flush(client: redis.Redis) -> None:
     assert client.incr("n") == 1
     assert client.incrby("n", 41) == 42
     assert client.get("n") == b"42"
-    assert client.pexpire("n", 5_000) == 1
-    assert 0 < client.pttl("n") <= 5_000
+    assert client.pexpire("n", 500_000) == 1
+    assert 0 < client.pttl("n") <= 500_000
     assert client.exists("n", "missing") == 1
     assert client.dbsize() == 1
     assert client.flushall() is True

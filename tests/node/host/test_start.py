@@ -59,7 +59,7 @@ def test_a_terminal_gets_a_progress_bar_while_loading(tmp_path: Path) -> None:
             shown += os.read(controller, 4096)
     finally:
         process.terminate()
-        assert process.wait(10) == 0
+        assert process.wait(WAIT_TIMEOUT_SECONDS) == 0
         os.close(controller)
     assert b"\rloading [####" in shown
     assert b"loading: " not in shown

@@ -11,7 +11,7 @@ from tests.commands.reference import Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -100,11 +100,11 @@ def test_in_a_cluster_only_the_leader_of_a_key_notifies(tmp_path: Path) -> None:
             pubsub = redis.Redis(port=node.port).pubsub()
             pubsub.psubscribe("__keyspace@0__:*")
             subscribers.append(pubsub)
-            pubsub.get_message(timeout=5)
+            pubsub.get_message(timeout=WAIT_TIMEOUT_SECONDS)
         assert local_cluster.at_leader(b"SET", key, b"v") == b"OK"
         assert local_cluster.at_leader(b"DEL", key) == 1
         for event in (b"set", b"del"):
-            message = subscribers[1].get_message(timeout=5)
+            message = subscribers[1].get_message(timeout=WAIT_TIMEOUT_SECONDS)
             assert (message["channel"], message["data"]) == (b"__keyspace@0__:" + key, event)
         # A follower has applied both writes by the time it answers a read.
         for node, pubsub in zip(local_cluster.nodes, subscribers, strict=True):

@@ -60,7 +60,7 @@ def test_the_server_exits_without_acknowledging_when_fsync_fails(
         flag = failing_sync_flag(server.directory)
         flag.write_text(str(server.process.pid if in_the_loop else helper_of(server)))
         acknowledged = write_until_closed(client, synced_before, " " * value_bytes)
-        assert server.process.wait(10) != 0
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) != 0
         assert "fdatasync of the log failed: Input/output error" in server.log.read_text()
         client.close()
         flag.unlink()
