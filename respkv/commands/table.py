@@ -16,6 +16,7 @@ from respkv.wire.scan import intern_name
 Argv = list[bytes]
 # handler(keyspace, argv); for a CONNECTION command handler(session, argv).
 Handler = Callable[[Any, Argv], Reply]
+Check = Callable[[Any, Argv], None]  # takes the `NodeEnvironment`
 HandlerT = TypeVar("HandlerT", bound=Handler)
 
 # Redis' command flags, as plain ints: testing an IntFlag takes ten times as long. A command with
@@ -95,6 +96,7 @@ class Command:
         in_transaction: Handler | None = None,
         since: int = 0,
         former_arity: int = 0,
+        check: Check | None = None,
     ) -> None:
         self.name: bytes = name.encode()  # upper case; "OBJECT|FREQ" for a subcommand
         self.display_name: str = name.lower()
@@ -115,6 +117,7 @@ class Command:
         self.is_subcommand = "|" in name
         self.since = since
         self.former_arity = former_arity
+        self.check: Check | None = check
         self.inner: Command | None = None  # of a wrapper: the command that argv[inner_at:] calls
         self.inner_at = 0
 
@@ -132,6 +135,7 @@ class Command:
             self.in_transaction,
             self.since,
             self.former_arity,
+            self.check,
         )
         other.display_name = self.display_name
         other.inner, other.inner_at = self.inner, self.inner_at
@@ -263,6 +267,7 @@ def command(
     in_transaction: Handler | None = None,
     since: int = 0,
     former_arity: int = 0,
+    check: Check | None = None,
 ) -> Callable[[HandlerT], HandlerT]:
     """Declare the decorated function as the handler of a command.
 
@@ -279,6 +284,8 @@ def command(
         in_transaction: for a CONNECTION command, the handler that EXEC runs instead.
         since: the semantics that introduced the command, which is refused until they are in use.
         former_arity: if `since` only added arguments, the argument count that was valid before.
+        check: for an ADMIN command, a function with which the node that receives a call may refuse
+            it before it is logged, by raising CommandError.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)
@@ -297,6 +304,7 @@ def command(
             in_transaction,
             since,
             former_arity,
+            check,
         )
         add(declared)
         return handler

@@ -5,7 +5,8 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.streams.idempotency import content_id, record_message
-from respkv.commands.streams.ids import format_id, lookup_stream, parse_id, parse_new_id
+from respkv.commands.streams.ids import format_id, parse_id, parse_new_id
+from respkv.commands.streams.lookup import lookup_stream
 from respkv.commands.streams.references import KEEPREF, POLICIES, Policy
 from respkv.commands.table import DENYOOM, FAST, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity

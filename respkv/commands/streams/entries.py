@@ -3,16 +3,9 @@
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.streams.feed import check_no_gap
-from respkv.commands.streams.ids import (
-    existing_stream,
-    format_id,
-    lookup_stream,
-    parse_end,
-    parse_id,
-    parse_start,
-)
+from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
 from respkv.commands.streams.incremental import snapshot_if_long
+from respkv.commands.streams.lookup import check_no_gap, existing_stream, lookup_stream
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
@@ -34,7 +27,7 @@ def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = parse_start(argv[2]), parse_end(argv[3])
     count = _parse_count(argv)
     stream = lookup_stream(keyspace, argv[1])
-    if keyspace.feed.name and start:
+    if start:
         check_no_gap(keyspace, argv[1], stream, start - 1)
     if stream is None:
         return []

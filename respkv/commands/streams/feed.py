@@ -1,4 +1,4 @@
-"""RESPKV.FEED, and the rules by which the change feed differs from other streams.
+"""RESPKV.FEED, which turns the change feed on and off. `lookup.py` has the rules for reading it.
 
 In cluster mode, the stream's name routes a subcommand to its partition.
 """
@@ -10,6 +10,7 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.cluster_scan import tag_of
 from respkv.commands.streams.ids import format_id
+from respkv.commands.streams.lookup import TURNED_OFF
 from respkv.commands.table import (
     ADMIN,
     FREES,
@@ -25,18 +26,13 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import NodeEnvironment
 from respkv.keyspace.slots import SLOTS
 from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
-from respkv.keyspace.types.sorted_ids import SortedIds
-from respkv.keyspace.types.stream import Stream
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS, TRIM_SEMANTICS
 from respkv.wire.reply import OK, Reply
 
 PREFIXES_MAX: Final = 100  # each change is compared with all of them
-_TURNED_OFF: Final = (
-    b"FEEDGAP the change feed was turned off. Turn it on with 'respkv feed on', and read the keys "
-    b"again"
-)
 _NAME: Final = re.compile(FEED_NAME + rb"(:\{\w{3}\})?")
 _FLAGS: Final = INTERNAL | NO_MULTI | NOSCRIPT
 _MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")  # blocked calls that write to a second key
@@ -44,10 +40,18 @@ _MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")  # blocked calls that write to a seco
 container("RESPKV.FEED", group="server", flags=_FLAGS | ADMIN, since=NEWER_COMMANDS_SEMANTICS)
 
 
+def _check_name(node: NodeEnvironment, argv: Argv) -> None:
+    """Check the name before the call is logged: a replay may not know the number of partitions."""
+    slots = node.slots_per_partition
+    if not (argv[2] in _names(slots) if slots else _NAME.fullmatch(argv[2])):
+        raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
+
+
 def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
     return command(
         name=f"RESPKV.FEED|{name}", arity=arity, flags=_FLAGS | flags, group="server",
         keys=(2, 2, 1), access="RO access" if flags & READONLY else "RW update",
+        check=_check_name if flags & ADMIN else None,
     )  # fmt: skip
 
 
@@ -61,15 +65,6 @@ def _names(slots_per_partition: int) -> list[bytes]:
     if not slots_per_partition:
         return [FEED_NAME]
     return [b"%b:{%b}" % (FEED_NAME, tag_of(slot)) for slot in range(0, SLOTS, slots_per_partition)]
-
-
-def check_stream_name(name: bytes, slots_per_partition: int) -> None:
-    """Raise CommandError unless ON and OFF accept a name.
-
-    A node checks this before it logs the call: a replay may not know the number of partitions.
-    """
-    if not (name in _names(slots_per_partition) if slots_per_partition else _NAME.fullmatch(name)):
-        raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
 
 
 @command(name="RESPKV.FEED|HELP", arity=2, flags=_FLAGS | READONLY, group="server")
@@ -94,7 +89,7 @@ def status(keyspace: Keyspace, argv: Argv) -> Reply:
         b"prefixes": feed.prefixes,
         b"length": feed.stream.length,
         b"bytes": feed.stream.memory_bytes(),
-        b"horizon": format_id(feed.horizon),
+        b"horizon": format_id(feed.stream.horizon),
         b"last-id": format_id(feed.stream.last_id),
     }
 
@@ -125,7 +120,7 @@ def turn_off(keyspace: Keyspace, argv: Argv) -> Reply:
     """OFF stream: stop recording, and discard the events and the groups."""
     if keyspace.has_feed:
         keyspace.has_feed, keyspace.feed.keep = False, 0
-        _restart(keyspace, _TURNED_OFF)
+        _restart(keyspace, TURNED_OFF)
     return OK
 
 
@@ -174,38 +169,3 @@ def recheck_waiting_readers(keyspace: Keyspace) -> None:
     for call in list(keyspace.blocked.by_id.values()):
         if keyspace.feed.name in call.keys:
             keyspace.blocked.answer(call, Unblocked())
-
-
-def check_no_gap(keyspace: Keyspace, key: bytes, stream: Stream | None, after: int) -> None:
-    """Raise FEEDGAP if `key` is the change feed, and it may lack events after an ID.
-
-    The ID 0 stands for the moment at which the feed was turned on.
-    """
-    feed = keyspace.feed
-    if after >= feed.horizon or key != feed.name:
-        return
-    if stream is None and after:
-        raise CommandError(_TURNED_OFF)
-    if stream is feed.stream and (after or feed.stream.entries_added > feed.stream.length):
-        raise CommandError(
-            b"FEEDGAP the change feed no longer has all events after %b. Read the keys again, and "
-            b"continue from %b or later" % (format_id(after), format_id(feed.horizon))
-        )
-
-
-def check_pending_kept(
-    keyspace: Keyspace, stream: Stream, pending: SortedIds, start: int = 0
-) -> None:
-    """Raise FEEDGAP if this is the change feed, and a pending event from `start` on is trimmed."""
-    if stream is keyspace.feed.stream:
-        oldest = pending.not_below(start, 1)
-        if oldest and oldest[0] <= keyspace.feed.horizon:
-            raise CommandError(
-                b"FEEDGAP the change feed no longer has the pending event %b. Recreate the "
-                b"group, and read the keys again" % format_id(oldest[0])
-            )
-
-
-def group_start(keyspace: Keyspace, stream: Stream, last_id: int) -> int:
-    """Resolve the ID that XGROUP gives a group: in the change feed, 0 is the oldest kept event."""
-    return keyspace.feed.horizon if stream is keyspace.feed.stream and not last_id else last_id

@@ -2,8 +2,8 @@
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
-from respkv.commands.streams.feed import group_start
-from respkv.commands.streams.ids import lookup_stream, parse_any_id, parse_id
+from respkv.commands.streams.ids import parse_any_id, parse_id
+from respkv.commands.streams.lookup import lookup_stream
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command, container
 from respkv.errors import BadSubcommand, CommandError, NoSuchGroupOfKey
 from respkv.keyspace.event_classes import STREAM
@@ -35,7 +35,7 @@ def xgroup_create(keyspace: Keyspace, argv: Argv) -> str:
         keyspace.set(key, stream)
     elif name in stream.groups:
         raise CommandError(b"BUSYGROUP Consumer Group name already exists")
-    stream.groups[name] = Group(name, group_start(keyspace, stream, last_id), entries_read)
+    stream.groups[name] = Group(name, last_id or stream.horizon, entries_read)
     keyspace.notify(STREAM, b"xgroup-create", key)
     return OK
 
@@ -49,7 +49,7 @@ def xgroup_setid(keyspace: Keyspace, argv: Argv) -> str:
     if len(argv) > 7:
         raise BadSubcommand(b"XGROUP", argv[1])
     last_id = stream.last_id if argv[4] == b"$" else parse_any_id(argv[4])
-    group.last_id = group_start(keyspace, stream, last_id)
+    group.last_id = last_id or stream.horizon
     group.entries_read = entries_read
     keyspace.notify(STREAM, b"xgroup-setid", argv[2])
     return OK

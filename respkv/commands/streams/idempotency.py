@@ -6,7 +6,8 @@ from typing import Final
 from xxhash import xxh3_128_intdigest
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.streams.ids import existing_stream, parse_id
+from respkv.commands.streams.ids import parse_id
+from respkv.commands.streams.lookup import existing_stream
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace

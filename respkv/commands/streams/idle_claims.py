@@ -4,6 +4,7 @@ No command marks that moment, and only a log entry may serve a blocked call. The
 asks `claimable_keys` once a tick, and logs RESPKV.WAKE for each result.
 """
 
+from respkv.commands.streams.lookup import peek_readable
 from respkv.commands.streams.reads import blocked_claim
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.keyspace import Keyspace
@@ -20,9 +21,7 @@ def claimable_keys(keyspace: Keyspace, now_ms: int) -> list[tuple[int, bytes]]:
     )
     found: dict[tuple[int, bytes], None] = {}
     for db, key, name, min_idle_ms in waits:
-        stream = keyspace.databases[db].get(key) if db < len(keyspace.databases) else None
-        if keyspace.is_feed(key):
-            stream = keyspace.feed.stream
+        stream = peek_readable(keyspace, db, key)
         if (
             isinstance(stream, Stream)
             and name in stream.groups

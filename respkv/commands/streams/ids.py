@@ -6,9 +6,8 @@ In memory an ID is a single integer, `ms << 64 | sequence`.
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.errors import CommandError, InvalidStreamId, NoSuchKey, WrongType
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import MAX_ID, Stream
+from respkv.errors import CommandError, InvalidStreamId
+from respkv.keyspace.types.stream import MAX_ID
 from respkv.keyspace.types.stream_node import SEQUENCE_MASK
 from respkv.wire.digits import short_number
 
@@ -63,28 +62,6 @@ def parse_end(raw: bytes) -> int:
 def format_id(entry_id: int) -> bytes:
     """Format an entry ID as "ms-sequence"."""
     return b"%d-%d" % (entry_id >> 64, entry_id & SEQUENCE_MASK)
-
-
-def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
-    """Return the stream at `key`, which may be the change feed, or None if the key does not exist.
-
-    Raises:
-        WrongType: the key holds another type.
-    """
-    if keyspace.is_feed(key):
-        return keyspace.feed.stream
-    value = keyspace.lookup(key)
-    if value is None or isinstance(value, Stream):
-        return value
-    raise WrongType
-
-
-def existing_stream(keyspace: Keyspace, key: bytes) -> Stream:
-    """Like `lookup_stream`, but raise NoSuchKey if the key does not exist."""
-    stream = lookup_stream(keyspace, key)
-    if stream is None:
-        raise NoSuchKey
-    return stream
 
 
 def radix_nodes(ids: list[int]) -> int:

@@ -5,7 +5,8 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.ids import existing_stream, format_id, radix_nodes
+from respkv.commands.streams.ids import format_id, radix_nodes
+from respkv.commands.streams.lookup import existing_stream
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey
 from respkv.keyspace.keyspace import Keyspace

@@ -4,9 +4,9 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
-from respkv.commands.streams.feed import check_pending_kept
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
-from respkv.commands.streams.ids import format_id, lookup_stream, parse_end, parse_id, parse_start
+from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
+from respkv.commands.streams.lookup import check_pending_kept, lookup_stream
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -67,8 +67,8 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = stream_and_group(keyspace, argv)
     options = ClaimOptions(argv, keyspace.to_unix_ms(keyspace.now_ms))
     time_ms = keyspace.to_log_ms(options.time_ms)
-    if keyspace.has_feed and options.ids:
-        check_pending_kept(keyspace, stream, group.pending, min(options.ids))
+    if stream.horizon and options.ids:
+        check_pending_kept(stream, group.pending, min(options.ids))
     before = group.last_id, len(group.deliveries)
     group.last_id = max(group.last_id, options.last_id)
     claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
@@ -104,7 +104,7 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     start = parse_start(argv[5])
     count, just_id = _autoclaim_options(argv)
     stream, group = stream_and_group(keyspace, argv)
-    check_pending_kept(keyspace, stream, group.pending, start)
+    check_pending_kept(stream, group.pending, start)
     claimant = Claimant(keyspace, argv, group, min_idle_ms)
     claimed: list[Reply] = []
     deleted: list[bytes] = []

@@ -7,15 +7,15 @@ from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms,
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.feed import check_no_gap, check_pending_kept
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
-from respkv.commands.streams.ids import format_id, lookup_stream, parse_id
+from respkv.commands.streams.ids import format_id, parse_id
 from respkv.commands.streams.incremental import (
     EntryReply,
     RangeSnapshot,
     incremental_read,
     snapshot_if_long,
 )
+from respkv.commands.streams.lookup import check_no_gap, check_pending_kept, lookup_stream
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
@@ -149,8 +149,7 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
             )
         else:
             after.append(parse_id(raw_id))
-            if keyspace.feed.name:
-                check_no_gap(keyspace, key, stream, after[-1])
+            check_no_gap(keyspace, key, stream, after[-1])
     new = [
         (key, stream, last)
         for key, stream, last in zip(options.keys, streams, after, strict=True)
@@ -213,7 +212,7 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         streams.append(stream)
         groups.append(group)
         after.append(NEW if raw_id == b">" else parse_id(raw_id))
-        if keyspace.has_feed:
+        if stream.horizon:
             _check_group_has_no_gap(keyspace, key, stream, options, after[-1])
     found: list[tuple[bytes, Reply]] = []
     for number, key in enumerate(options.keys):
@@ -248,8 +247,7 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     last = _before_last(stream) if raw_id == b"+" else parse_id(raw_id)
     if stream is None or (stream.last_entry_id() if raw_id == b"+" else stream.last_id) <= last:
         return NOT_SERVED
-    if keyspace.has_feed:
-        check_no_gap(keyspace, key, stream, last)
+    check_no_gap(keyspace, key, stream, last)
     return PairMap([(key, format_entries(stream.range(last + 1, MAX_ID, options.count)))])
 
 
@@ -264,7 +262,7 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         raise CommandError(
             b"NOGROUP the consumer group this client was blocked on no longer exists"
         )
-    if keyspace.has_feed:
+    if stream.horizon:
         _check_group_has_no_gap(keyspace, key, stream, options, NEW)
     if options.min_idle_ms >= 0:
         claimed = _claim_and_read(keyspace, key, stream, group, options)
@@ -282,9 +280,9 @@ def _check_group_has_no_gap(
     if after == NEW:
         check_no_gap(keyspace, key, stream, group.last_id)
         if options.min_idle_ms >= 0:
-            check_pending_kept(keyspace, stream, group.pending)
+            check_pending_kept(stream, group.pending)
     elif consumer := group.consumers.get(options.consumer):
-        check_pending_kept(keyspace, stream, consumer.pending, after + 1)
+        check_pending_kept(stream, consumer.pending, after + 1)
 
 
 def _claim_and_read(

@@ -9,7 +9,8 @@ from bisect import bisect_right
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.streams.ids import lookup_stream, parse_id
+from respkv.commands.streams.ids import parse_id
+from respkv.commands.streams.lookup import lookup_stream
 from respkv.commands.table import FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM

@@ -20,7 +20,7 @@ _HEADER: Final = Struct("<sQ16sII")  # kind, keep, horizon, number and bytes of 
 class Feed:
     """The events of the keys that start with one of `prefixes`, or of all keys if there is none.
 
-    Invariant: `stream` has every event after the ID `horizon`, and nothing is known about changes up
+    Invariant: `stream` has every event after its `horizon`, and nothing is known about changes up
     to it. IDs keep growing when the feed is turned off and on, so an ID from before a pause is
     always below the horizon. `keep` is 0 while the feed is off.
     """
@@ -29,7 +29,6 @@ class Feed:
         self.name: bytes = b""
         self.prefixes: list[bytes] = []
         self.keep: int = 0
-        self.horizon: int = 0
         self.stream: Stream = Stream()
         # Sorted, and a superset of the databases in which readers are blocked. Not replicated.
         self.awaited_in: list[int] = []
@@ -38,7 +37,7 @@ class Feed:
     def restart(self, now_ms: int) -> Stream:
         """Forget all events and groups, and return the old stream."""
         old, self.stream = self.stream, Stream()
-        self.horizon = self.stream.last_id = max(now_ms << 64, old.last_id + 1)
+        self.stream.horizon = self.stream.last_id = max(now_ms << 64, old.last_id + 1)
         return old
 
     def covers(self, key: bytes) -> bool:
@@ -66,7 +65,7 @@ class Feed:
             return
         for node in self.stream.nodes:
             if surplus <= node.live:
-                self.horizon = node.id_at(node.first_live() + surplus - 1)
+                self.stream.horizon = node.id_at(node.first_live() + surplus - 1)
                 break
             surplus -= node.live
         self.stream.trim(keep, 0, False, 0)
@@ -78,7 +77,8 @@ class Feed:
 
     def dump(self) -> bytes:
         """Return the feed as one snapshot chunk."""
-        names, horizon = pack_items([self.name, *self.prefixes]), self.horizon.to_bytes(16, "big")
+        names = pack_items([self.name, *self.prefixes])
+        horizon = self.stream.horizon.to_bytes(16, "big")
         header = _HEADER.pack(b"E", self.keep, horizon, 1 + len(self.prefixes), len(names))
         return header + names + self.stream.dump()
 
@@ -87,5 +87,5 @@ class Feed:
         _, self.keep, horizon, count, size = _HEADER.unpack_from(chunk)
         names = unpack_items(chunk, _HEADER.size, count)
         self.name, self.prefixes = names[0], names[1:]
-        self.horizon = int.from_bytes(horizon, "big")
         self.stream = load_stream(chunk[_HEADER.size + size :])
+        self.stream.horizon = int.from_bytes(horizon, "big")

@@ -31,6 +31,9 @@ class Stream(Container):
 
     `first_id` is the id of the first entry that was not deleted, 0 without one. `last_id` is the
     largest id ever given. `max_deleted_id` is the largest one that XDEL removed (or XSETID named).
+
+    Entries up to `horizon` may be lost: a read that needs them fails, and a group that is given the
+    id 0 starts there. It is 0 for a key's stream, and is neither dumped nor copied.
     """
 
     type_code: ClassVar[int] = 5
@@ -45,6 +48,7 @@ class Stream(Container):
         self.last_id: int = 0
         self.max_deleted_id: int = 0
         self.entries_added: int = 0
+        self.horizon: int = 0
         self.groups: dict[bytes, Group] = {}
         self.producers: Producers | None = None  # None until idempotency is used
         self._nodes_bytes: int = 0  # of all nodes but the last

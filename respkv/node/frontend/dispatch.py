@@ -8,7 +8,6 @@ from respkv.acl.user import DEFAULT, User
 from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
-from respkv.commands.streams.feed import check_stream_name
 from respkv.commands.table import (
     ADMIN,
     CONNECTION,
@@ -250,8 +249,8 @@ class Dispatcher(Session):
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
                 node.check_debug(self)
-            if flags & ADMIN and command.name.startswith(b"RESPKV.FEED|"):
-                check_stream_name(argv[2], node.environment.slots_per_partition)
+            if flags & ADMIN and command.check is not None:
+                command.check(node.environment, argv)
             if node.guarded and node.must_wait(
                 self, command, sent is not argv or self._may_write(command, argv)
             ):

@@ -3,9 +3,10 @@
 from typing import Final
 
 from respkv.commands.common.blocking import NOT_SERVED, SERVE_FUNCTIONS
+from respkv.commands.streams.lookup import lookup_readable
 from respkv.errors import Unblocked
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import Value, type_name
+from respkv.keyspace.types.values import type_name
 from respkv.replica.apply.transaction import error_reply
 from respkv.wire.reply import NULL_ARRAY, Reply
 
@@ -34,7 +35,7 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
         if not oldest:
             return
         for call in oldest:
-            value = _awaited_value(keyspace, db_key[1])
+            value = lookup_readable(keyspace, db_key[1])
             if value is None:
                 return
             # The call has timed out, but its node has not logged the timeout yet.
@@ -54,14 +55,10 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
                 blocked_calls.answer(call, reply)
 
 
-def _awaited_value(keyspace: Keyspace, key: bytes) -> Value | None:
-    return keyspace.feed.stream if keyspace.is_feed(key) else keyspace.lookup(key)
-
-
 def _fail_bound_calls(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
     """Fail the calls that require this key to exist, if it was deleted or changed type."""
     for call in keyspace.blocked.bound_to(db_key):
-        value = _awaited_value(keyspace, db_key[1])
+        value = lookup_readable(keyspace, db_key[1])
         if value is None or type_name(value) != SERVE_FUNCTIONS[call.argv[0].upper()][0]:
             error = Unblocked(b"UNBLOCKED the stream key no longer exists")
             keyspace.blocked.answer(call, error)
