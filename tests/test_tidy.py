@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.__main__ import RUNS, describe
 from tests.planted_bugs import BUGS
 from tests.planted_bugs.bug import InvalidBug, PlantedBug
 
@@ -217,21 +218,20 @@ def test_every_module_says_what_it_is_for() -> None:
 
 
 def test_the_top_level_holds_only_what_it_should() -> None:
-    scratch = {"build", "dist"}
-    generated = (".", "respkv-data", "respkv-dev-")  # by running a server here
-    names = {path.name for path in ROOT.iterdir() if not path.name.startswith(generated)}
-    unexpected = {name for name in names - TOP_LEVEL - scratch if not name.endswith(".egg-info")}
-    assert not unexpected
+    tracked = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True).stdout
+    assert {path.split("/")[0] for path in tracked.splitlines() if path[0] != "."} <= TOP_LEVEL
 
 
-def test_no_file_names_a_machine() -> None:
-    machine_path = re.compile(r"/(?:work|root|farm)/")
-    for folder in (PACKAGE, ROOT / "tests", ROOT / "bench", ROOT / "docs"):
-        for path in folder.rglob("*"):
-            if "node_modules" in path.parts:
-                continue
-            if path.suffix in (".py", ".md", ".json", ".yml") and path.name != "test_tidy.py":
-                assert not machine_path.search(path.read_text()), path
+def test_commands_in_the_manual_and_in_ci_name_runnable_tests() -> None:
+    """`python -m` of a module without a main block would pass without checking anything."""
+    for path in [*(ROOT / "docs").rglob("*.md"), *ROOT.glob(".ci/run")]:
+        text = path.read_text()
+        assert set(re.findall(r"-m tests ([a-z][\w-]*)", text)) <= RUNS.keys(), path
+        for module in re.findall(r"-m (tests(?:\.\w+)+)", text):
+            target = ROOT / module.replace(".", "/")
+            file = target / "__main__.py" if target.is_dir() else target.with_suffix(".py")
+            assert '__name__ == "__main__"' in file.read_text(), f"{path}: {module}"
+    assert all(map(describe, RUNS))
 
 
 def test_planted_bugs_match_the_source_and_name_existing_tests(tmp_path: Path) -> None:

@@ -20,10 +20,10 @@ from respkv.errors import NeedsUpgrade
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
+from tests.commands.generic.listpacks import pack_listpack
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.crash_search import ChildSearch
 from tests.harness.long_threshold import lowered_threshold
-from tests.keyspace.listpacks import pack_listpack
 
 CALLS_PER_SEED: Final = 50
 INCREMENTAL_EVERY: Final = 7  # one seed in this many builds all replies incrementally

@@ -9,7 +9,7 @@ from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.rdb.stream_transcoder import transcode
 from respkv.keyspace.types.stream import MAX_ID, Stream
-from tests.keyspace.listpacks import pack_listpack
+from tests.commands.generic.listpacks import pack_listpack
 
 FIELDS = ([b"job", b"12"], [b"job", b"13"], [b"f" * 300], [b""])
 TEXTS = (b"", b"007", b"-0", b"1.5", b"9223372036854775808", b"resize", b"x" * 63, b"y" * 64)

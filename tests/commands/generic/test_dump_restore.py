@@ -15,8 +15,8 @@ from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
 from respkv.keyspace.type_table.table import load_value, value_of
 from tests.commands.comparison import comparable, parse, replies_test, shared
+from tests.commands.generic.listpacks import pack_listpack
 from tests.commands.reference import Ours, Reference, Served, split
-from tests.keyspace.listpacks import pack_listpack
 
 READERS = {
     b"+string": [b"GET"],
