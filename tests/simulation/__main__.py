@@ -3,15 +3,17 @@
 python -m tests.simulation --seed N | --seeds A..B [--seconds 60] [--jobs 2]
 
 A failure prints the command that replays it. Ctrl-C stops the run and prints the totals so far. A
-run of many seeds also fails if some kind of fault never occurred, or if too few operations
-succeeded after healing.
+run of many seeds ends with the directed scenarios. It also fails if some kind of fault never
+occurred, or if too few operations succeeded after healing.
 """
 
 import sys
 import time
 
+from tests.simulation.directed import add_rare_events
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES, SHARES, profile_of, share_of
+from tests.simulation.report import MANY_SEEDS
 from tests.simulation.runs import add_up, parser_of, seeds_of, show
 
 
@@ -29,6 +31,8 @@ def main() -> int:
     ]
     started = time.monotonic()
     totals = add_up(Cluster, seeds, arguments)
+    if totals.seeds >= MANY_SEEDS:
+        add_rare_events(totals, arguments.jobs)
     unproved = totals.unproved()
     summary = f"{totals.summary(arguments.seconds)}, {time.monotonic() - started:.0f} s"
     show([*totals.table(), summary, *unproved], arguments)

@@ -116,8 +116,6 @@ FAULTS = (
     "messages late",
 )
 MANY_SEEDS = 100  # with at least this many seeds, an event that never occurred is a failure
-# An event that occurs once in a hundred seeds is absent from a third of the runs of that length.
-SEEDS_FOR_RARE = {"blocked calls served before unblock": 1_000}
 
 
 class Totals:
@@ -128,10 +126,10 @@ class Totals:
         self.seeds = 0
         self.violations = 0
 
-    def add(self, counts: dict[str, int], violated: bool) -> None:
-        """Add the counters of one seed."""
-        self.seeds += 1
-        self.violations += violated
+    def add(self, counts: dict[str, int], violations: int, seeds: int = 1) -> None:
+        """Add the counters of a run, which counts as this many seeds."""
+        self.seeds += seeds
+        self.violations += violations
         for name, count in counts.items():
             self.counts[name] = self.counts.get(name, 0) + count
 
@@ -155,7 +153,7 @@ class Totals:
         found = [
             f"not covered: {name} (the count is zero)"
             for name in MUST_HAPPEN
-            if not self.counts.get(name) and self.seeds >= SEEDS_FOR_RARE.get(name, 0)
+            if not self.counts.get(name)
         ]
         if self.counts.get("healthy ok", 0) < self.counts.get("healthy not ok", 0):
             found.append("fewer than half of the operations succeeded after healing")

@@ -125,7 +125,10 @@ def _results(
     workers = max(1, min(jobs, len(seeds)))
     pool = ProcessPoolExecutor(workers, None, signal.signal, IGNORE_INTERRUPT)
     try:
-        yield from pool.map(run, seeds)
+        if workers == 1:  # `map` queues seeds ahead, and they cannot be cancelled after a failure
+            yield from (pool.submit(run, seed).result() for seed in seeds)
+        else:
+            yield from pool.map(run, seeds)
     finally:
         pool.shutdown(cancel_futures=True)
 

@@ -33,11 +33,11 @@ class Consumer:
     def __init__(self, cluster: GrayCluster, node: GrayNode, timeout_ms: int = 0) -> None:
         self._cluster = cluster
         key = cluster.new_key()
-        self._command, self._push, self._read = (
+        self._command, self.push, self._read = (
             each.format(key=key, seconds=timeout_ms / 1000, ms=timeout_ms)
             for each in cluster.pick(KINDS)
         )
-        if self._push.startswith("XADD"):
+        if self.push.startswith("XADD"):
             cluster.call(f"XGROUP CREATE {key} group $ MKSTREAM")
         self.probe = cluster.connect(node)
         self.client_id = self.probe.call("CLIENT ID")
@@ -47,15 +47,15 @@ class Consumer:
     def expect_not_served(self, pusher: GrayNode, why: str) -> None:
         """Push an element, and check that it stays in the key."""
         probe = self._cluster.connect(pusher)
-        probe.send(self._push, self._read)
+        probe.send(self.push, self._read)
         pushed, found = probe.reply(), probe.reply()
-        expect(isinstance(pushed, int | bytes), f"{self._push} has failed: {pushed}")
+        expect(isinstance(pushed, int | bytes), f"{self.push} has failed: {pushed}")
         expect("job" in str(found), f"served although {why}: {self._command}")
         probe.close()
 
     def expect_served(self) -> None:
         """Push an element, and check that the call, which has blocked again, gets one."""
-        self._cluster.call(self._push)
+        self._cluster.call(self.push)
         reply = self.probe.reply()
         expect("job" in str(reply), f"a call does not block again: {self._command}: {reply}")
 
@@ -145,4 +145,22 @@ def killed_consumer(cluster: GrayCluster) -> None:
         killed = cluster.connect(killer).call(f"CLIENT KILL ID {consumer.client_id}")
         expect(killed == 1, f"CLIENT KILL returns {killed}")
         consumer.expect_not_served(killer, "CLIENT KILL had replied")
+        cluster.sleep(100, 300)
+
+
+def served_before_unblock(cluster: GrayCluster) -> None:
+    """CLIENT UNBLOCK finds a blocked client, for which a push is logged but not yet committed."""
+    for home in cluster.others():
+        consumer = Consumer(cluster, home)
+        for node in cluster.others():
+            cluster.hang_disk(node, 300)
+        cluster.connect(cluster.leader()).send(consumer.push)
+        cluster.sleep(50, 100)
+        is_race = home.node.clients[consumer.client_id].is_blocked
+        reason = cluster.pick(["TIMEOUT", "ERROR"])
+        unblocked = cluster.connect(home).call(f"CLIENT UNBLOCK {consumer.client_id} {reason}")
+        reply = consumer.probe.reply()
+        is_served = "job" in str(reply)
+        expect(unblocked == int(not is_served), f"CLIENT UNBLOCK returns {unblocked}: {reply}")
+        cluster.world.count("blocked calls served before unblock", is_race and is_served)
         cluster.sleep(100, 300)

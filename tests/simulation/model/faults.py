@@ -308,7 +308,7 @@ class Faults:
     def batch_ran(self, node: "SimulatedNode", has_open_reads: bool) -> None:
         """Possibly isolate a leader whose keyspace is ahead of its log after a speculative run."""
         if has_open_reads and not self.over and self.world.happens(self.late_confirmations):
-            self._confirm_late(node)
+            self.confirm_late(node)
             return
         if self.over or not self.world.happens(self.cuts_after_runs):
             return
@@ -317,7 +317,7 @@ class Faults:
         delay = self.world.between(600, 2500) * MILLISECOND
         self.world.after(delay, lambda: self.cluster.network.heal(links))
 
-    def _confirm_late(self, node: "SimulatedNode") -> None:
+    def confirm_late(self, node: "SimulatedNode") -> None:
         """Confirm reads after a script has run, then lose its entry and pause the leader.
 
         The pause is needed: a leader that is merely isolated steps down, and refuses its reads,

@@ -24,6 +24,7 @@ class PoisonEntryFaults:
 
     def __init__(self, world: World) -> None:
         self._world = world
+        self.one_in = ONE_IN
         self._victims: dict[tuple[int, int, int], set[int]] = {}  # partition, term, index → nodes
         self._last: dict[int, int] = {}  # partition → the highest index applied on any node
 
@@ -37,7 +38,7 @@ class PoisonEntryFaults:
             if (
                 len(self._victims) < ENTRIES_MAX
                 and world.now < UNTIL
-                and world.rng.below(ONE_IN) == 0
+                and world.rng.below(self.one_in) == 0
             ):
                 world.count("poison entries")
                 all_nodes = set(host.simulation.nodes)
