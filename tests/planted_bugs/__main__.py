@@ -23,7 +23,9 @@ from tests.planted_bugs.bug import GRAY, ROOT, InvalidBug, PlantedBug
 from tests.simulation.gray import scenarios
 from tests.simulation.model.faults import profile_of, share_of
 
-CI_SEEDS = 500
+CI_SEEDS = 200
+# Bugs that a test or many seeds catch, so that they stay cheap when traces change.
+IN_CI = Path(__file__).with_name("in_ci.txt")
 NAME_WIDTH = max(len(bug.name) for bug in BUGS)
 SYMPTOM_WIDTH = 60
 
@@ -110,7 +112,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seeds", type=int, help="the last seed to try per bug; default: as CI")
     parser.add_argument("--only", default="", help="only bugs whose name contains this text")
     parser.add_argument("--catches", type=int, default=1, help="failing seeds to find per bug")
-    parser.add_argument("--minutes", type=float, default=0, help="start no bug later; 0: no limit")
+    parser.add_argument("--ci", action="store_true", help=f"only the bugs in {IN_CI.name}")
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     parser.set_defaults(command=parser.prog)
     return parser.parse_args()
@@ -120,6 +122,11 @@ def main() -> int:
     """Print the table; return 1 if a bug was not caught or is invalid."""
     arguments = parse_arguments()
     bugs = [bug for bug in BUGS if arguments.only in bug.name]
+    if arguments.ci:
+        names = set(IN_CI.read_text().splitlines())
+        if unknown := names - {bug.name for bug in BUGS}:
+            raise SystemExit(f"{IN_CI} names unknown bugs: {sorted(unknown)}")
+        bugs = [bug for bug in bugs if bug.name in names]
     try:
         for bug in bugs:
             bug.patched_sources()
@@ -144,27 +151,23 @@ def main() -> int:
     def last_seed(bug: PlantedBug) -> int:
         return arguments.seeds or (scenarios.CI_SEEDS if bug.scenario else CI_SEEDS)
 
-    def run_unless_late(bug: PlantedBug) -> list[Catch] | None:
-        if 0 < arguments.minutes * 60 < time.monotonic() - started:
-            return None
+    def run(bug: PlantedBug) -> list[Catch]:
         return find_catches(bug, last_seed(bug), arguments.catches)
 
     show_row("planted bug", "by seeds", "tried", "seen as")
     show(f"|{'-' * (NAME_WIDTH + 2)}|{'-' * (width + 1)}:|------:|{'-' * (SYMPTOM_WIDTH + 2)}|")
-    caught = skipped = 0
+    caught = 0
     invalid: list[InvalidBug] = []
     pool = ThreadPoolExecutor(os.cpu_count())
     try:
-        for bug, future in [(bug, pool.submit(run_unless_late, bug)) for bug in bugs]:
+        for bug, future in [(bug, pool.submit(run, bug)) for bug in bugs]:
             try:
                 catches = future.result()
             except InvalidBug as error:
                 invalid.append(error)
                 show_row(bug.name, "INVALID", "", "")
                 continue
-            if catches is None:
-                skipped += 1
-            elif not catches:
+            if not catches:
                 show_row(bug.name, "NONE", seeds_tried(bug, last_seed(bug)), "")
             else:
                 caught += 1
@@ -174,10 +177,8 @@ def main() -> int:
                 show_row(bug.name, caught_by, seeds_tried(bug, last), catches[0][1])
     finally:
         pool.shutdown(cancel_futures=True)
-    tried = len(bugs) - skipped
+    tried = len(bugs)
     show(f"\n{caught} of {tried} caught in {time.monotonic() - started:.0f} s")
-    if skipped:
-        show(f"{skipped} were skipped at the time limit")
     for reason in invalid:
         print(reason, file=sys.stderr)
     if arguments.report is not None:
