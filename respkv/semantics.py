@@ -41,3 +41,4 @@ PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY return
 RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
 USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user
+CHECKPOINT_SEMANTICS: Final = 6

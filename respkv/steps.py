@@ -4,12 +4,15 @@ Each step yields the number of input bytes it has processed. The generator's ret
 result.
 """
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from typing import Any, Final, TypeVar
 
 Result = TypeVar("Result")
 FREED_AT_ONCE: Final = 10_000
 Steps = Generator[int, None, Result]
+# Steps that may also yield a blocking call. A thread runs it, and the yield raises its OSError.
+Work = Generator[int | Callable[[], None], None, Result]
+PAUSED: Final = -1  # work yields this while it waits for an event
 
 
 def free_some(held: list[list[Any]]) -> bool:
@@ -33,3 +36,24 @@ def finish(steps: Steps[Result]) -> Result:
         except StopIteration as end:
             result: Result = end.value
             return result
+
+
+def complete(work: Work[Result]) -> Result:
+    """Like `finish`; the blocking calls run on this thread."""
+    failure: OSError | None = None
+    while True:
+        try:
+            step = next(work) if failure is None else work.throw(failure)
+        except StopIteration as end:
+            result: Result = end.value
+            return result
+        failure = None if isinstance(step, int) else failure_of(step)
+
+
+def failure_of(call: Callable[[], None]) -> OSError | None:
+    """Run a blocking call, and return its error."""
+    try:
+        call()
+    except OSError as error:
+        return error
+    return None

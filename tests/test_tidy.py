@@ -21,13 +21,23 @@ PACKAGE = ROOT / "respkv"
 ROWS = {
     "semantics": -1,
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
-    "client": 1, "wire": 1, "keyspace": 1,
-    "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
-    "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "remote": 7, "admin": 8,
-    "http": 9, "backup": 9, "migration": 10, "cli": 11, "embedded": 12, "simulation": 12,
-    "testing": 13,
+    "log": 1, "storage": 2, "client": 3, "wire": 3, "keyspace": 3,
+    "commands": 4, "consensus": 4, "cluster": 4,
+    "acl": 5, "scripts": 6, "replica": 7, "network": 8, "node": 9, "remote": 9, "admin": 10,
+    "http": 11, "backup": 11, "migration": 12, "cli": 13, "embedded": 14, "simulation": 14,
+    "testing": 15,
 }  # fmt: skip
-SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "acl", "scripts", "replica"}
+SANS_IO = {
+    "storage",
+    "wire",
+    "keyspace",
+    "commands",
+    "consensus",
+    "cluster",
+    "acl",
+    "scripts",
+    "replica",
+}
 IO_MODULES = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}
 TOP_LEVEL = {
     "respkv", "tests", "bench", "docker-compose.yml", "Dockerfile", "pyproject.toml", "README.md",
@@ -187,9 +197,8 @@ def test_identifiers_use_standard_terms() -> None:
 
 
 def test_only_the_storage_touches_the_tables_of_a_database() -> None:
-    access = re.compile(r"\.(?:value_table|key_index)\b(?! import)")
-    found = {name_of(path) for path in modules() if access.search(path.read_text())}
-    assert found == {f"respkv.keyspace.{name}" for name in ("database", "keyspace", "lazyfree")}
+    access = re.compile(r"database(?:s\[\w+\])?\.cache\b")
+    assert {layer_of(path) for path in modules() if access.search(path.read_text())} == {"keyspace"}
 
 
 def test_the_server_decodes_respkv_once_only_at_its_boundaries() -> None:

@@ -9,9 +9,10 @@ EACH_COMMAND = {  # compiled with optimization
     "commands/": ("lists", "strings"),
     "commands/generic/": ("once",),
     "keyspace/": (
-        *("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
-        *("context", "counters", "local", "word_array"),
+        *("command_stats", "database", "expires", "keyspace", "lru_lfu"),
+        *("context", "counters", "local",),
     ),
+    "keyspace/cache/": ("cache", "value_records"),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
     "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("listpack", "lzf", "stream_entries", "stream_transcoder"),  # loops over bytes
@@ -23,6 +24,7 @@ EACH_COMMAND = {  # compiled with optimization
     "replica/": ("batch", "client"),
     "replica/apply/": ("replay", "transaction"),
     "replica/core/": ("base", "execution", "proposal_queue", "reads", "writes"),
+    "storage/": ("records", "table", "volume", "word_array"),
     "wire/": ("digits", "reply", "request", "run", "scan", "split"),
 }
 OTHERS = {
@@ -68,7 +70,6 @@ OTHERS = {
     "replica/apply/": ("effects_log", "poison_entries", "speculative_run"),
     "replica/core/": ("blocking", "forwarding", "log_clock", "read_index_queue"),
     "replica/protocol/": ("codec", "forward"),
-    "replica/snapshots/": ("closed_log",),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke", "lua_state", "lua_values"),
         *("preemption", "redis_call"),

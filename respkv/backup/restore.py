@@ -284,14 +284,13 @@ class Restore:
         progressed: Callable[[int], object],
     ) -> None:
         outcome, matches = self.outcome, self._options.matches
-        is_dry_run, deadlines = self._options.is_dry_run, database.deadlines
+        is_dry_run = self._options.is_dry_run
         shift_ms = offset_ms + outcome.shift_ms
         items = database.iter_items()
         while some := list(islice(items, PROGRESS_KEYS)):
-            for key, value in some:
+            for key, value, deadline_ms in some:
                 if matches is not None and not matches(key):
                     continue
-                deadline_ms = deadlines.get(key)
                 if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
                     outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
                 elif has_only_expired_fields(value, self._now_ms - shift_ms):

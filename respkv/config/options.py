@@ -251,12 +251,19 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "cache-memory",
+        "128mb",
+        parsers.size(),
+        True,
+        "memory for recently used values; the others are read from the data directory",
+    ),
+    Option(
         "snapshot-log-bytes",
         "auto",
         parsers.size_or_auto,
         True,
-        "growth of the write-ahead log that triggers a snapshot, in bytes; auto is 128mb, or more "
-        "for a large data set",
+        "growth of the write-ahead log that triggers a checkpoint, in bytes; auto is 32mb, or more "
+        "while large collections change",
     ),
     Option(
         "log-bytes-max",

@@ -160,6 +160,11 @@ class Raft:
             for peer, progress in self._followers.progress.items()
         }
 
+    def silent_peers(self) -> list[int]:
+        """Return the followers that have sent nothing for an election timeout."""
+        progresses = self._followers.progress.items()
+        return [peer for peer, each in progresses if each.silent_ticks >= self._timer.timeout_ticks]
+
     def unresponsive_peers(self) -> list[int]:
         """Return the followers that are not currently replicating this leader's entries.
 

@@ -57,6 +57,7 @@ class FullDisk:
         self.unlock = disk.unlock
         self.names = disk.names
         self.read_disk = disk.read_disk
+        self.is_cached = disk.is_cached
         self.share = disk.share
         self.machine_start = disk.machine_start
         self.rename = disk.rename

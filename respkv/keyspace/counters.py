@@ -9,7 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
-from respkv.keyspace.word_array import COMPILED
+from respkv.storage.word_array import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

@@ -1,14 +1,20 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
 from collections.abc import Iterator
+from typing import Final
 
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import Cache, CachedKey
 from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.expiring_hashes import ExpiringHashes
-from respkv.keyspace.key_index import KeyIndex
+from respkv.keyspace.lru_lfu import AccessHistory
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import Container, Value
+from respkv.storage.table import Table
+
+COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
 
 
 class Database:
@@ -16,24 +22,21 @@ class Database:
 
     When a key is removed, the last key takes its position. This order is replicated state: it
     follows from the log alone, and SCAN cursors are positions, so a scan survives a leader change.
-    Only inserts, removals and deadlines use positions. With 100,000 keys in random order a GET is
-    bound by cache misses, and finding a value through its position would cost two more.
 
-    Only `Keyspace`, where a call would slow down each command, and `LazyFreeQueue` use `value_table`
-    and `key_index` directly. Other code calls the methods under "stored keys". These include expired
-    keys that were not removed yet, return values in either form, and record no access or change.
+    Only the package `keyspace` uses `cache`. Other code calls the methods under "stored keys". These
+    include expired keys that were not removed yet, return values in either form, and record no access
+    or change. They may read from disk, and raise `RecordDamaged`.
     """
 
-    def __init__(self) -> None:
-        self.value_table: dict[bytes, Value] = {}
-        self.key_index = KeyIndex()
-        self.deadlines = Deadlines(self.key_index)
+    def __init__(self, backing: Backing | None = None, table: Table | None = None) -> None:
+        backing = backing or Backing()
+        table = table or backing.new_table(COLUMNS)
+        self.deadlines = Deadlines(table.columns[0], table.columns[1])
+        self.cache = Cache(table, self.deadlines, backing.budget)
         self._expiring_hashes = ExpiringHashes()  # stale for the `uncounted` keys
         # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.
-        self.used_bytes: int = 0
-        self.grown_bytes: dict[bytes, int] = {}  # of strings changed in place
         self.uncounted: dict[bytes, None] = {}  # keys whose memory estimate is stale
-        self.accesses: dict[bytes, int] = {}
+        self.accesses = AccessHistory()
         # The keys of small unpacked values, noted before and during the current round of
         # `packing.py`. A key is in at most one of them, and may be gone by now.
         self.unpacked_earlier: dict[bytes, None] = {}
@@ -45,54 +48,105 @@ class Database:
 
     def size(self) -> int:
         """Return the number of keys."""
-        return len(self.key_index.keys)
+        return self.cache.table.count
 
     def contains(self, key: bytes) -> bool:
-        """Return whether `key` is stored."""
-        return key in self.value_table
+        """Return whether `key` is stored; it is cached then."""
+        return self.cache.find(key) is not None
 
     def get(self, key: bytes) -> Value | None:
-        """Return the value of `key`, None if it is not stored."""
-        return self.value_table.get(key)
+        """Return the value of `key`, None if it is not stored; it is cached then."""
+        cached = self.cache.find(key)
+        return None if cached is None else cached.value
 
     def value_of(self, key: bytes) -> Value:
-        """Return the value of a key that is known to be stored."""
-        return self.value_table[key]
+        """Like `get`, for a key that is known to be stored."""
+        return self.stored(key).value
+
+    def get_cached(self, key: bytes) -> Value | None:
+        """Return the value of `key` if it is in memory."""
+        cached = self.cache.by_key.get(key)
+        return None if cached is None else cached.value
+
+    def deadline(self, key: bytes) -> int | None:
+        """Return the deadline of `key`, None if it has none or is not stored."""
+        cached = self.cache.by_key.get(key)
+        deadline_ms = -1 if cached is None else cached.deadline_ms
+        if cached is None and self.deadlines.count:
+            position = self.cache.position_of(key)
+            deadline_ms = -1 if position < 0 else self.deadlines.at(position)
+        return None if deadline_ms < 0 else deadline_ms
 
     def key_at(self, position: int) -> bytes:
         """Return the key at a position below `size()`."""
-        return self.key_index.keys[position]
+        return self.cache.key_at(position)
+
+    def item_at(self, position: int) -> tuple[bytes, Value]:
+        """Return the key and the value at a position below `size()`."""
+        return self.cache.item_at(position)
 
     def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
         """Return a new list of the keys at `start` <= position < `end`."""
-        return self.key_index.keys[start:end]
+        stop = self.size() if end is None else min(end, self.size())
+        return [self.cache.key_at(position) for position in range(start, stop)]
 
     def iter_keys(self) -> Iterator[bytes]:
         """Iterate over the keys by position; none may be added or removed meanwhile."""
-        return iter(self.key_index.keys)
+        return map(self.cache.key_at, range(self.size()))
 
-    def iter_items(self) -> Iterator[tuple[bytes, Value]]:
-        """Like `iter_keys`, with the values, in a node-local order that saves a lookup per key."""
-        return iter(self.value_table.items())
+    def iter_items(self) -> Iterator[tuple[bytes, Value, int | None]]:
+        """Like `iter_keys`, with each key's value and deadline."""
+        for position in range(self.size()):
+            key, value = self.cache.item_at(position)
+            deadline_ms = self.deadlines.at(position)
+            yield key, value, None if deadline_ms < 0 else deadline_ms
 
     def load(self, key: bytes, value: Value) -> None:
-        """Append a new key of a snapshot, whose value is not `bytes`."""
-        self.key_index.append(key)
-        self.value_table[key] = value
-        self.used_bytes += KEY_BYTES + len(key)
-        self.count(key, value)
+        """Append a new key of a snapshot."""
+        if not self.cache.add_cold(key, value):
+            self.count(self.cache.add(key, value))
 
-    def load_strings(self, keys: list[bytes], values: list[bytes]) -> None:
-        """Append new keys of a snapshot, with their strings."""
-        self.key_index.extend(keys)
-        self.value_table.update(zip(keys, values, strict=True))
-        self.used_bytes += sum(map(len, keys)) + sum(map(len, values)) + KEY_BYTES * len(keys)
+    def load_deadline(self, position: int, deadline_ms: int) -> None:
+        """Add the next deadline of a snapshot."""
+        self.deadlines.set(position, -1, deadline_ms)
+        cached = self.cache.by_position.get(position)
+        if cached is not None:
+            cached.deadline_ms = deadline_ms
 
-    def change_form(self, key: bytes, old: Container, new: Container) -> None:
+    def change_form(self, key: bytes, value: Container) -> None:
         """Replace the container at `key` by its packed or unpacked equivalent."""
-        self.discount(key, old)
-        self.value_table[key] = new
-        self.count(key, new)
+        cached = self.stored(key)
+        cached.value = value
+        self.count(cached)
+
+    # --- cached keys -------------------------------------------------------------------------
+
+    def stored(self, key: bytes) -> CachedKey:
+        """Return a key that is known to be stored."""
+        cached = self.cache.find(key)
+        if cached is None:
+            raise KeyError(key)
+        return cached
+
+    def set_deadline(self, cached: CachedKey, deadline_ms: int) -> None:
+        """Give a key a deadline, or move the one it has, to the end of its bucket."""
+        self.deadlines.set(cached.position, cached.deadline_ms, deadline_ms)
+        cached.deadline_ms = deadline_ms
+
+    def clear_deadline(self, cached: CachedKey) -> None:
+        """Remove the deadline that a key has."""
+        self.deadlines.clear(cached.position, cached.deadline_ms)
+        cached.deadline_ms = -1
+
+    def remove(self, cached: CachedKey) -> None:
+        """Remove a key."""
+        self.cache.remove(cached)
+        self.discount(cached)
+        if self.deadlines.count:
+            if cached.deadline_ms >= 0:
+                self.clear_deadline(cached)
+            self.deadlines.key_removed(cached.position, self.size())
+        self.accesses.key_removed(cached.position, self.size())
 
     # --- expiry ------------------------------------------------------------------------------
 
@@ -110,16 +164,20 @@ class Database:
 
     def unexpired(self, keys: list[bytes], now_ms: int) -> list[bytes]:
         """Return the keys that have not expired, nor all their fields; possibly the same list."""
-        keys = self.deadlines.unexpired(keys, now_ms)
-        if self.expiring_hashes().earliest_ms() >= now_ms:
+        if not self.may_have_expired(now_ms):
             return keys
-        return [
-            key for key in keys if not has_only_expired_fields(self.value_table.get(key), now_ms)
-        ]
+        return [key for key in keys if not self.has_expired(key, now_ms)]
+
+    def has_expired(self, key: bytes, now_ms: int) -> bool:
+        """Return whether a stored key, or each of its fields, has expired."""
+        deadline_ms = self.deadline(key)
+        if deadline_ms is not None and deadline_ms < now_ms:
+            return True
+        return has_only_expired_fields(self.get_cached(key), now_ms)  # such a hash is pinned
 
     def next_expiry_ms(self, key: bytes, now_ms: int) -> int:
         """Return the next deadline of `key` or its fields; -1 if there is none or the key is absent."""
-        deadline_ms, value = self.deadlines.get(key), self.value_table.get(key)
+        deadline_ms, value = self.deadline(key), self.get_cached(key)
         next_ms = NEVER if deadline_ms is None else deadline_ms
         if isinstance(value, Hash) and value.deadlines is not None:
             if has_only_expired_fields(value, now_ms):
@@ -133,38 +191,34 @@ class Database:
         """Return how many keys are noted as holding a small unpacked value."""
         return len(self.unpacked_earlier) + len(self.unpacked_lately)
 
-    def count(self, key: bytes, value: Value) -> None:
-        """Add the memory of a value (not `bytes`) that was stored at `key` or changed there.
+    def used_bytes(self) -> int:
+        """Return the memory that the keys and values would take without a limit on the cache."""
+        return self.cache.data_bytes() + KEY_BYTES * self.size()
 
-        If it is small and unpacked, its key is noted for packing. Field deadlines are indexed.
-        """
+    def count(self, cached: CachedKey) -> None:
+        """Estimate the memory of a value that was replaced or changed, and `track` it."""
+        self.cache.resize(cached)
+        self.track(cached)
+
+    def track(self, cached: CachedKey) -> None:
+        """Note a small unpacked value for packing, and index the deadlines of fields."""
+        key, value = cached.key, cached.value
         if isinstance(value, Container):
-            size = value.memory_bytes()
-            self.used_bytes += size - value.counted_bytes
-            value.counted_bytes = size
             if value.is_small() and key not in self.unpacked_earlier:
                 self.unpacked_lately[key] = None
             elif isinstance(value, Hash) and value.deadlines is not None:
                 self._expiring_hashes.update(key, value.deadlines)
-        elif not isinstance(value, bytes):
-            size = len(value) if isinstance(value, bytearray) else value.memory_bytes()
-            self.used_bytes += size - self.grown_bytes.get(key, 0)
-            self.grown_bytes[key] = size
 
     def count_changed(self) -> None:
         """Estimate the memory of the values at the `uncounted` keys again."""
         for key in self.uncounted:
-            value = self.value_table.get(key)
-            if value is not None:
-                self.count(key, value)
+            cached = self.cache.by_key.get(key)
+            if cached is not None:
+                self.count(cached)
         self.uncounted.clear()
 
-    def discount(self, key: bytes, value: Value) -> None:
-        """Undo `count` for a value (not `bytes`) that is leaving `key`."""
-        if isinstance(value, Container):
-            self.used_bytes -= value.counted_bytes
-            value.counted_bytes = 0
-            if isinstance(value, Hash) and value.deadlines is not None:
-                self._expiring_hashes.remove(key, value.deadlines)
-        else:
-            self.used_bytes -= self.grown_bytes.pop(key, 0)
+    def discount(self, cached: CachedKey) -> None:
+        """Undo `track` for a value that is leaving its key."""
+        value = cached.value
+        if isinstance(value, Hash) and value.deadlines is not None:
+            self._expiring_hashes.remove(cached.key, value.deadlines)

@@ -14,8 +14,8 @@ from respkv.keyspace.types.memory_estimate import memory_of
 SAMPLED_MAX: Final = 5_000  # keys sampled per round, which takes a few milliseconds
 SAMPLES_PER_BUCKET: Final = 16  # keys sampled per expiry bucket when few keys have a deadline
 
-# Rank (the lowest is evicted first), number of the database, key.
-Candidate = tuple[int, int, bytes]
+# Rank (the lowest is evicted first), number of the database, position.
+Candidate = tuple[int, int, int]
 
 
 def has_victims(keyspace: Keyspace, policy: str) -> bool:
@@ -48,11 +48,12 @@ def choose_victims(
     if not policy.endswith("random"):
         candidates.sort()
     chosen: list[tuple[int, bytes]] = []
-    for _, db, key in candidates:
+    for _, db, position in candidates:
         if wanted_bytes <= 0 or len(chosen) >= keys_max:
             break
-        chosen.append((db, key))
-        wanted_bytes -= memory_of(key, keyspace.databases[db].value_of(key))
+        cached = keyspace.databases[db].cache.find_at(position)
+        chosen.append((db, cached.key))
+        wanted_bytes -= memory_of(cached.key, cached.value)
     return chosen
 
 
@@ -69,11 +70,11 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
         for key, counter in zip(keys, counters, strict=True)
         if keyspace.database.contains(key) and keyspace.counter(db, key) == counter
     ]
-    used_bytes = keyspace.database.used_bytes
+    used_bytes = keyspace.database.used_bytes()
     for key in unchanged:
         if keyspace.delete(key):
             keyspace.notify(EVICTED, b"evicted", key)
-    keyspace.local.evicted_bytes += used_bytes - keyspace.database.used_bytes
+    keyspace.local.evicted_bytes += used_bytes - keyspace.database.used_bytes()
     keyspace.local.stats.evicted += len(unchanged)
     keyspace.select(selected_db)
     return len(unchanged)
@@ -89,19 +90,19 @@ def _candidates(
 ) -> list[Candidate]:
     deadlines = database.deadlines
     if policy == "volatile-ttl":
-        return [(deadlines.get(key) or 0, db, key) for key in deadlines.earliest(count)]
+        return [(deadlines.at(at), db, at) for at in deadlines.earliest(count)]
     size = database.size()
-    sampled = {database.key_at(rng.below(size)): None for _ in range(count)}
+    sampled = {rng.below(size): None for _ in range(count)}
     if policy.startswith("volatile"):
-        sampled = {key: None for key in sampled if deadlines.get(key) is not None}
+        sampled = {at: None for at in sampled if deadlines.at(at) >= 0}
         if len(sampled) < count:
-            for key in deadlines.sample(count - len(sampled), SAMPLES_PER_BUCKET, rng):
-                sampled[key] = None
+            for at in deadlines.sample(count - len(sampled), SAMPLES_PER_BUCKET, rng):
+                sampled[at] = None
     accesses = keyspace.local.accesses
     if accesses is None or policy.endswith("random"):
-        return [(0, db, key) for key in sampled]
+        return [(0, db, at) for at in sampled]
     now_ms = keyspace.context.leader_ms
     known = database.accesses
     if accesses.counts:
-        return [(accesses.frequency(known, key, now_ms), db, key) for key in sampled]
-    return [(-accesses.idle_ms(known, key, now_ms), db, key) for key in sampled]
+        return [(accesses.frequency(known, at, now_ms), db, at) for at in sampled]
+    return [(-accesses.idle_ms(known, at, now_ms), db, at) for at in sampled]

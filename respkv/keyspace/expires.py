@@ -6,21 +6,20 @@ often deadlines were moved. A heap of (deadline, key) would retain each supersed
 its old time came, and one sweep could meet all of them.
 
 Each key position has a record of 16 bytes: the deadline, and two links that make its bucket a
-linked list. A dict of deadlines and a dict for each bucket would take 120 bytes a key, and 64
-more for the copy of the key that EXPIRE brings.
+linked list. Records and buckets are in arrays of words, which checkpoints save incrementally.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator
 from heapq import heapify, heappop, heappush
 from typing import Final
 
 from respkv.clock import Rng
-from respkv.keyspace.key_index import KeyIndex
-from respkv.keyspace.word_array import WordArray
+from respkv.steps import Steps
+from respkv.storage.word_array import PAGE_WORDS, WORD_BITS, WORD_MASK, WordArray
 
 WINDOW_BITS: Final = 10
 STALE_WINDOWS_MAX: Final = 4_096
-DUE_MAX: Final = 16_384  # keys; indexing this many stops one lookup for 2 ms
+DUE_MAX: Final = 16_384  # deadlines that `just_expired` examines
 
 # The words of a record. The first two hold the deadline plus one, so that 0 means none.
 LOW: Final = 0
@@ -28,110 +27,76 @@ HIGH: Final = 1
 BEFORE: Final = 2
 AFTER: Final = 3
 RECORD_WORDS: Final = 4
-WORD_BITS: Final = 32
-WORD_MASK: Final = (1 << WORD_BITS) - 1
 
-
-class Bucket:
-    """The positions that entered a window first and last; their outward links are undefined."""
-
-    __slots__ = ("count", "first", "last")
-
-    def __init__(self, position: int) -> None:
-        self.first = position
-        self.last = position
-        self.count = 1
+# The words of a bucket: the positions that entered it first and last, whose outward links are
+# undefined, and their number. A bucket is identified by the index of its first word.
+FIRST: Final = 0
+LAST: Final = 1
+COUNT: Final = 2
+BUCKET_WORDS: Final = 4
 
 
 class Deadlines:
-    """Absolute deadlines in log time; the order in a bucket is part of the state.
+    """Absolute deadlines in log time; the order in a bucket is part of the state."""
 
-    Lookups must not pay for finding a key's position. They ask `if_due`, which consults a small
-    dict: `_due` has every key whose window is at most `_due_window`. That dict is node-local.
-    """
-
-    def __init__(self, positions: KeyIndex) -> None:
+    def __init__(self, records: WordArray, ends: WordArray) -> None:
         self.count = 0
-        self._positions = positions
-        self._records = WordArray()
-        self._buckets: dict[int, Bucket] = {}
-        self._windows: list[int] = []  # heap of bucket numbers; may include emptied buckets
-        self._due: dict[bytes, int] = {}
-        self._due_window = -1
+        self._records = records
+        self._ends = ends
+        self._buckets: dict[int, int] = {}  # by window
+        self._free_buckets: list[int] = []
+        self._windows: list[int] = []  # a heap; may include those of emptied buckets
 
-    # --- by key ------------------------------------------------------------------------------
-
-    def get(self, key: bytes) -> int | None:
-        """Return the deadline of `key`, None if it has none or does not exist."""
-        position = self._positions.position(key) if self.count else -1
-        deadline_ms = -1 if position < 0 else self.at(position)
-        return None if deadline_ms < 0 else deadline_ms
-
-    def if_due(self, key: bytes, now_ms: int) -> int:
-        """Return the deadline of `key` if it is before `now_ms`; otherwise that or -1."""
-        window = now_ms >> WINDOW_BITS
-        if window > self._due_window and not self._advance(window):
-            deadline_ms = self.get(key)
-            return -1 if deadline_ms is None else deadline_ms
-        return self._due.get(key, -1) if self._due else -1
-
-    def unexpired(self, keys: list[bytes], now_ms: int) -> list[bytes]:
-        """Return the keys whose deadlines are not before `now_ms`; possibly the same list."""
-        if not self.count:
-            return keys
-        return [key for key in keys if not 0 <= self.if_due(key, now_ms) < now_ms]
-
-    def set(self, key: bytes, deadline_ms: int) -> None:
-        """Give an existing key a deadline, or move the one it has, to the end of its bucket."""
-        position = self._positions.position(key)
-        old_ms = self.at(position)
-        if old_ms >= 0:
-            window = deadline_ms >> WINDOW_BITS
-            is_same_bucket = window == old_ms >> WINDOW_BITS
-            if (
-                is_same_bucket
-                and window > self._due_window
-                and self._buckets[window].last == position
-            ):
-                self._write(position, deadline_ms)
-                return
-            self._unlink(key, position, old_ms)
-        self._link(key, position, deadline_ms)
-
-    def remove(self, key: bytes) -> bool:
-        """Forget the deadline of `key`; return whether it had one."""
-        position = self._positions.position(key) if self.count else -1
-        return position >= 0 and self._clear(key, position)
+    def indexing(self) -> Steps[None]:
+        """Find the buckets in arrays that come from a checkpoint."""
+        for bucket in range(0, self._ends.end(), BUCKET_WORDS):
+            count = int(self._ends.get(bucket + COUNT))
+            if count:
+                window = self.at(self._ends.get(bucket + FIRST)) >> WINDOW_BITS
+                self._buckets[window] = bucket
+                heappush(self._windows, window)
+                self.count += count
+            else:
+                self._free_buckets.append(bucket)
+            if bucket % PAGE_WORDS == 0:
+                yield 0
 
     # --- by position -------------------------------------------------------------------------
 
     def at(self, position: int) -> int:
         """Return the deadline of the key at a position, -1 if it has none."""
         records, record = self._records, RECORD_WORDS * position
-        if not records.has(record):
-            return -1
-        return (records.get(record + HIGH) << WORD_BITS | records.get(record + LOW)) - 1
+        return (int(records.get(record + HIGH)) << WORD_BITS | int(records.get(record + LOW))) - 1
 
-    def restore(self, positions: Sequence[int], deadlines_ms: Sequence[int]) -> None:
-        """Add deadlines for keys that have none, in the order that `in_order` returned."""
-        keys = self._positions.keys
-        for position, deadline_ms in zip(positions, deadlines_ms, strict=True):
-            self._link(keys[position], position, deadline_ms)
+    def set(self, position: int, old_ms: int, deadline_ms: int) -> None:
+        """Replace the deadline `old_ms`, which may be -1, by one at the end of its bucket."""
+        window = deadline_ms >> WINDOW_BITS
+        if old_ms < 0:
+            self._link(position, window)
+        elif window != old_ms >> WINDOW_BITS or self.last_position(window) != position:
+            self._unlink(position, old_ms >> WINDOW_BITS)
+            self._link(position, window)
+        self._write(position, old_ms, deadline_ms)
 
-    def key_removed(self, key: bytes, position: int) -> None:
-        """Follow `KeyIndex.remove`, which has moved the last key to the position of `key`."""
-        self._clear(key, position)
-        last = len(self._positions.keys)
+    def clear(self, position: int, old_ms: int) -> None:
+        """Remove the deadline that a position has."""
+        self._unlink(position, old_ms >> WINDOW_BITS)
+        self._write(position, old_ms, -1)
+
+    def key_removed(self, position: int, last: int) -> None:
+        """Follow the last key to the position of a removed one, whose deadline was cleared."""
         if last != position:
             self._move(last, position)
         self._records.truncate(RECORD_WORDS * last)
 
-    def in_order(self) -> list[int]:
-        """Return the positions in an order that rebuilds equal buckets in `restore`."""
-        ordered: list[int] = []
+    def in_order(self) -> Iterator[int]:
+        """Yield the positions in an order in which `set` rebuilds equal buckets."""
         for window in sorted(self._buckets):
-            ordered += self._first_positions(self._buckets[window], self.count)
-        return ordered
+            bucket = self._buckets[window]
+            position = int(self._ends.get(bucket + FIRST))
+            for _ in range(int(self._ends.get(bucket + COUNT))):
+                yield position
+                position = self._records.get(RECORD_WORDS * position + AFTER)
 
     # --- by bucket ---------------------------------------------------------------------------
 
@@ -144,27 +109,26 @@ class Deadlines:
             heappop(windows)
         return -1
 
-    def last_key(self, window: int) -> bytes | None:
-        """Return the key that entered this bucket last, None if there is no such bucket."""
-        bucket = self._buckets.get(window)
-        return None if bucket is None else self._positions.keys[bucket.last]
+    def last_position(self, window: int) -> int:
+        """Return the position that entered this bucket last, -1 if there is no such bucket."""
+        bucket = self._buckets.get(window, -1)
+        return -1 if bucket < 0 else self._ends.get(bucket + LAST)
 
-    def just_expired(self, now_ms: int, count: int) -> list[bytes]:
-        """Return at most `count` keys that have expired in the current window.
+    def just_expired(self, now_ms: int, count: int) -> list[int]:
+        """Return at most `count` positions that have expired in the current window.
 
         Only the `DUE_MAX` oldest deadlines are examined. With equal TTLs they pass first.
         """
-        window = now_ms >> WINDOW_BITS
-        bucket = self._buckets.get(window)
-        found: list[bytes] = []
+        bucket = self._buckets.get(now_ms >> WINDOW_BITS)
+        found: list[int] = []
         if bucket is None:
             return found
-        position = bucket.first
-        for _ in range(min(bucket.count, DUE_MAX)):
+        position = int(self._ends.get(bucket + FIRST))
+        for _ in range(min(int(self._ends.get(bucket + COUNT)), DUE_MAX)):
             if len(found) >= count:
                 break
             if self.at(position) < now_ms:
-                found.append(self._positions.keys[position])
+                found.append(position)
             position = self._records.get(RECORD_WORDS * position + AFTER)
         return found
 
@@ -172,9 +136,9 @@ class Deadlines:
         """Return the number of buckets."""
         return len(self._buckets)
 
-    def earliest(self, count: int) -> list[bytes]:
-        """Return `count` keys of the earliest buckets, or all keys if there are fewer."""
-        found: list[bytes] = []
+    def earliest(self, count: int) -> list[int]:
+        """Return `count` positions of the earliest buckets, or all if there are fewer."""
+        found: list[int] = []
         windows = self._windows
         # Read the heap's smallest numbers without popping: a child is never below its parent.
         frontier = [(windows[0], 0)] if windows else []
@@ -185,20 +149,20 @@ class Deadlines:
                 if child < len(windows):
                     heappush(frontier, (windows[child], child))
             if window != seen and window in self._buckets:
-                found += self._first_keys(self._buckets[window], count - len(found))
+                found += self._first_positions(self._buckets[window], count - len(found))
             seen = window
         return found
 
-    def sample(self, count: int, from_each: int, rng: Rng) -> list[bytes]:
-        """Return about `count` keys from random buckets, at most `from_each` of one bucket."""
-        found: list[bytes] = []
+    def sample(self, count: int, from_each: int, rng: Rng) -> list[int]:
+        """Return about `count` positions from random buckets, at most `from_each` of one bucket."""
+        found: list[int] = []
         windows = self._windows
         for _ in range(count):
             if not windows or len(found) >= count:
                 break
             bucket = self._buckets.get(windows[rng.below(len(windows))])
             if bucket is not None:
-                found += self._first_keys(bucket, from_each)
+                found += self._first_positions(bucket, from_each)
         return found
 
     def free_some(self, count: int) -> int:
@@ -207,112 +171,84 @@ class Deadlines:
         for freed in range(count):
             if self._buckets:
                 self._buckets.popitem()
-            elif self._due:
-                self._due.popitem()
+            elif self._free_buckets:
+                self._free_buckets.pop()
             elif self._windows:
                 self._windows.pop()
             else:
-                return freed + self._records.free_some(count - freed)
+                return freed
         return count
 
-    def _first_positions(self, bucket: Bucket, count: int) -> list[int]:
+    def _first_positions(self, bucket: int, count: int) -> list[int]:
         found: list[int] = []
-        position = bucket.first
-        for _ in range(min(count, bucket.count)):
+        position = int(self._ends.get(bucket + FIRST))
+        for _ in range(min(count, int(self._ends.get(bucket + COUNT)))):
             found.append(position)
             position = self._records.get(RECORD_WORDS * position + AFTER)
         return found
 
-    def _first_keys(self, bucket: Bucket, count: int) -> list[bytes]:
-        keys = self._positions.keys
-        return [keys[position] for position in self._first_positions(bucket, count)]
-
-    def _advance(self, wanted: int) -> bool:
-        """Extend `_due` by at most one bucket; return whether it now covers the window `wanted`."""
-        window = max(self._due_window + 1, self.first_window())
-        if window > wanted or not self.count:
-            self._due_window = wanted
-            return True
-        bucket = self._buckets.get(window)
-        if bucket is not None:
-            if len(self._due) + bucket.count > DUE_MAX:
-                return False
-            keys = self._positions.keys
-            for position in self._first_positions(bucket, bucket.count):
-                self._due[keys[position]] = self.at(position)
-        self._due_window = window
-        return window == wanted
-
     # --- records -----------------------------------------------------------------------------
 
-    def _link(self, key: bytes, position: int, deadline_ms: int) -> None:
-        """Record a deadline, and append its position to its bucket."""
-        self._write(position, deadline_ms)
+    def _link(self, position: int, window: int) -> None:
+        """Append a position to a window's bucket."""
         self.count += 1
-        window = deadline_ms >> WINDOW_BITS
-        if window <= self._due_window:
-            self._due[key] = deadline_ms
-        bucket = self._buckets.get(window)
-        if bucket is not None:
-            self._join(bucket.last, position)
-            bucket.last = position
-            bucket.count += 1
-            return
-        self._buckets[window] = Bucket(position)
+        ends, bucket = self._ends, self._buckets.get(window, -1)
+        if bucket < 0:
+            bucket = self._new_bucket(window)
+            ends.set(bucket + FIRST, position)
+        else:
+            self._join(ends.get(bucket + LAST), position)
+        ends.set(bucket + LAST, position)
+        ends.set(bucket + COUNT, ends.get(bucket + COUNT) + 1)
+
+    def _new_bucket(self, window: int) -> int:
+        free = self._free_buckets
+        bucket = self._buckets[window] = free.pop() if free else BUCKET_WORDS * len(self._buckets)
         heappush(self._windows, window)
         if len(self._windows) > 2 * len(self._buckets) + STALE_WINDOWS_MAX:
             self._windows = list(self._buckets)
             heapify(self._windows)
+        return bucket
 
-    def _unlink(self, key: bytes, position: int, deadline_ms: int) -> None:
+    def _unlink(self, position: int, window: int) -> None:
         """Take a position out of its bucket; the caller overwrites its deadline."""
         self.count -= 1
-        window = deadline_ms >> WINDOW_BITS
-        if window <= self._due_window:
-            del self._due[key]
-        bucket = self._buckets[window]
-        bucket.count -= 1
+        ends, bucket = self._ends, self._buckets[window]
+        count = ends.get(bucket + COUNT) - 1
+        ends.set(bucket + COUNT, count)
         records, record = self._records, RECORD_WORDS * position
-        if not bucket.count:
+        if not count:
             del self._buckets[window]
-        elif bucket.first == position:
-            bucket.first = records.get(record + AFTER)
-        elif bucket.last == position:
-            bucket.last = records.get(record + BEFORE)
+            self._free_buckets.append(bucket)
+        elif ends.get(bucket + FIRST) == position:
+            ends.set(bucket + FIRST, records.get(record + AFTER))
+        elif ends.get(bucket + LAST) == position:
+            ends.set(bucket + LAST, records.get(record + BEFORE))
         else:
             self._join(records.get(record + BEFORE), records.get(record + AFTER))
-
-    def _clear(self, key: bytes, position: int) -> bool:
-        deadline_ms = self.at(position)
-        if deadline_ms < 0:
-            return False
-        self._unlink(key, position, deadline_ms)
-        self._write(position, -1)
-        return True
 
     def _move(self, source: int, target: int) -> None:
         """Move a record to a position without a deadline; its place in the bucket stays."""
         deadline_ms = self.at(source)
         if deadline_ms < 0:
             return
-        self._write(source, -1)
-        self._write(target, deadline_ms)
-        bucket = self._buckets[deadline_ms >> WINDOW_BITS]
-        if bucket.first == source:
-            bucket.first = target
+        self._write(source, deadline_ms, -1)
+        self._write(target, -1, deadline_ms)
+        ends, bucket = self._ends, self._buckets[deadline_ms >> WINDOW_BITS]
+        if ends.get(bucket + FIRST) == source:
+            ends.set(bucket + FIRST, target)
         else:
             self._join(self._records.get(RECORD_WORDS * source + BEFORE), target)
-        if bucket.last == source:
-            bucket.last = target
+        if ends.get(bucket + LAST) == source:
+            ends.set(bucket + LAST, target)
         else:
             self._join(target, self._records.get(RECORD_WORDS * source + AFTER))
 
-    def _write(self, position: int, deadline_ms: int) -> None:
+    def _write(self, position: int, old_ms: int, deadline_ms: int) -> None:
         records, record = self._records, RECORD_WORDS * position
-        if not records.has(record):
-            records.reserve(record)
         records.set(record + LOW, (deadline_ms + 1) & WORD_MASK)
-        records.set(record + HIGH, (deadline_ms + 1) >> WORD_BITS)
+        if (deadline_ms + 1) >> WORD_BITS != (old_ms + 1) >> WORD_BITS:
+            records.set(record + HIGH, (deadline_ms + 1) >> WORD_BITS)
 
     def _join(self, before: int, after: int) -> None:
         self._records.set(RECORD_WORDS * before + AFTER, after)

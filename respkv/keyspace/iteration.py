@@ -55,9 +55,16 @@ def all_keys(keyspace: Keyspace) -> list[bytes]:
 
 def _existing(keyspace: Keyspace, copied: list[bytes]) -> list[bytes]:
     """Filter keys by lookups, which may remove expired ones from the database or raise."""
-    if keyspace.database.may_have_expired(max(keyspace.now_ms, keyspace.context.leader_ms)):
-        return [key for key in copied if keyspace.contains(key)]
-    return copied
+    database, latest_ms = keyspace.database, max(keyspace.now_ms, keyspace.context.leader_ms)
+    if not database.may_have_expired(latest_ms):
+        return copied
+    return [
+        key
+        for key in copied
+        # A lookup of any other key would only load it.
+        if (database.get_cached(key) is None and not database.has_expired(key, latest_ms))
+        or keyspace.contains(key)
+    ]
 
 
 def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> list[bytes]:

@@ -12,6 +12,8 @@ from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.errors import LogTimeBehind
 from respkv.keyspace import packing
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import Cache, CacheBudget, CachedKey
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
@@ -20,10 +22,10 @@ from respkv.keyspace.context import CommandContext
 from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
-from respkv.keyspace.expires import Deadlines, window_end_ms
+from respkv.keyspace.expires import window_end_ms
 from respkv.keyspace.lazyfree import HUGE_BYTES
 from respkv.keyspace.local import LocalState, NodeEnvironment
-from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.lru_lfu import AccessHistory, AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
@@ -33,7 +35,6 @@ from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.memory_estimate import (
     BUCKET_BYTES,
     DEADLINE_BYTES,
-    KEY_BYTES,
     KEYSPACE_BYTES,
 )
 from respkv.keyspace.types.values import Container, Value
@@ -43,6 +44,7 @@ from respkv.semantics import (
     SEMANTICS,
     WATCH_EXPIRY_SEMANTICS,
 )
+from respkv.storage.table import Table
 
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
 SEEN_EXPIRED_MAX: Final = 500
@@ -68,13 +70,14 @@ class Keyspace:
     hash whose fields have all expired. Any other hash that a lookup returns may hold expired fields.
     """
 
-    def __init__(self, databases: int = 16) -> None:
+    def __init__(self, databases: int = 16, backing: Backing | None = None) -> None:
         # Not replicated:
+        self.backing: Backing = backing or Backing()
         self.context: CommandContext = CommandContext()
         self.node: NodeEnvironment = NodeEnvironment(CommandStats())
         self.local: LocalState = LocalState()
         # Equal on all replicas:
-        self.databases: list[Database] = [Database() for _ in range(databases)]
+        self.databases: list[Database] = [Database(self.backing) for _ in range(databases)]
         self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
         self.counters: list[int] = [0] * COUNTERS
@@ -89,6 +92,7 @@ class Keyspace:
         self.feed: Feed = Feed()
         self.has_feed: bool = False  # whether it is on
         # Cached references into the above; `_use` sets those of the selected database.
+        self._budget: CacheBudget = self.backing.budget
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
         )
@@ -109,6 +113,7 @@ class Keyspace:
             self.blocked.begin_entry(term)
         if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
             packing.pack_surplus(self.database, packing.UNPACKED_MAX, packing.UNPACKED_MAX)
+        self._budget.trim()
         self.select(0)
 
     def select(self, db: int) -> None:
@@ -123,8 +128,8 @@ class Keyspace:
         self.db_index: int = db
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
-        self._values: dict[bytes, Value] = database.value_table
-        self._deadlines: Deadlines = database.deadlines
+        self._cache: Cache = database.cache
+        self._cached: dict[bytes, CachedKey] = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
         # The key that changed last, and its counter: the next command often changes it too.
@@ -154,25 +159,34 @@ class Keyspace:
             LogTimeBehind: not applying, and the key or a field has expired only by the leader's
                 clock.
         """
-        value = self._values.get(key)
-        if (
-            value is None
-            or (self._deadlines.count and self._expired(key))
-            or (
-                isinstance(value, Hash)
-                and value.deadlines is not None
-                and self._emptied(key, value)
-            )
+        cached = self._find(key)
+        if cached is None or (
+            (cached.deadline_ms >= 0 or isinstance(cached.value, Hash)) and self._is_gone(cached)
         ):
             if not self.context.applying:
                 self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
             return None
+        value = cached.value
         if not self.context.applying:
             self.local.stats.hits += 1
+        elif cached.dirty_in != self._cache.epoch and not isinstance(value, bytes):
+            self._cache.will_change(cached)  # not every handler reports its changes
         if self.local.accesses is not None:
-            self.local.accesses.touch(self.database.accesses, key, self.context.leader_ms)
+            self.local.accesses.touch(
+                self.database.accesses, cached.position, self.context.leader_ms
+            )
         return value
+
+    def _find(self, key: bytes) -> CachedKey | None:
+        cached = self._cached.get(key)
+        if cached is None:
+            if not self.context.applying:
+                self._budget.trim()
+            return self._cache.load(key)
+        cached.is_used = True
+        self._budget.hits += 1
+        return cached
 
     def lookup_any_form(self, key: bytes) -> Value | None:
         """Like `lookup`, for a handler that uses the elements in either form; hot values unpack.
@@ -209,10 +223,8 @@ class Keyspace:
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
-        value = self._values.get(key)
-        if value is None or (
-            (self._deadlines.count or type(value) is Hash) and self._is_gone(key, value)
-        ):
+        cached = self._find(key)
+        if cached is None or self._is_gone(cached):
             if not self.context.applying:
                 self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -225,41 +237,39 @@ class Keyspace:
         """Store `value`, replacing any other; remove the deadline unless `keeps_deadline`."""
         self._put(key, value, keeps_deadline, not keeps_deadline)
 
-    def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> None:
-        old = self._values.get(key)
-        if (
-            old is not None
-            and (self._deadlines.count or type(old) is Hash)
-            and self._expires_before_write(key, old)
+    def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> CachedKey:
+        cached = self._find(key)
+        if cached is None or (
+            (cached.deadline_ms >= 0 or isinstance(cached.value, Hash))
+            and self._expires_before_write(cached)
         ):
-            old = None
-        growth = len(value) if type(value) is bytes else 0
-        if old is None:
             self.notify(NEW, b"new", key)
-            self.database.key_index.append(key)
-            growth += KEY_BYTES + len(key)
+            cached, is_access = self._cache.add(key, value), True
+            self.database.track(cached)
         else:
-            if type(old) is bytes:
-                growth -= len(old)
-            elif old is not value:
-                self.database.discount(key, old)
-                self._release(old)
-            if self._deadlines.count and not keeps_deadline:
-                self._deadlines.remove(key)
-        if growth:
-            self.database.used_bytes += growth
-            if growth < -HUGE_BYTES and type(old) is bytes:
-                self.local.lazy_free.add_value(old)
-        if type(value) is not bytes:
-            self.database.count(key, value)
-        self._values[key] = value
+            if cached.dirty_in != self._cache.epoch:
+                self._cache.will_change(cached)
+            old = cached.value
+            if isinstance(old, bytes) and isinstance(value, bytes) and len(old) == len(value):
+                cached.value = value
+            else:
+                if old is not value:
+                    self.database.discount(cached)
+                    self._release(old)
+                cached.value = value
+                self.database.count(cached)
+            if cached.deadline_ms >= 0 and not keeps_deadline:
+                self.database.clear_deadline(cached)
         self._count_change(key)
-        if self.local.accesses is not None and (old is None or is_access):
-            self.local.accesses.touch(self.database.accesses, key, self.context.leader_ms)
+        if self.local.accesses is not None and is_access:
+            self.local.accesses.touch(
+                self.database.accesses, cached.position, self.context.leader_ms
+            )
         if self.local.changed is not None:
             self.local.changed.append(key)
         if self._blocked_keys:
             self.blocked.mark_ready(self.db_index, key)
+        return cached
 
     def notify(self, kind: int, event: bytes, key: bytes, db: int = -1) -> None:
         """Queue a keyspace notification, to be published once the change is committed.
@@ -292,19 +302,19 @@ class Keyspace:
 
     def delete(self, key: bytes) -> bool:
         """Remove `key`; return False if it was absent, or has been removed as expired instead."""
-        value = self._values.get(key)
-        if value is None or self._expires_before_write(key, value):
+        cached = self._find(key)
+        if cached is None or self._expires_before_write(cached):
             return False
-        self._release(self._unlink(key))
+        self._release(self._unlink(cached))
         return True
 
     def store(self, db: int, key: bytes, value: Value, deadline_ms: int | None) -> None:
         """Store `value` at `key` of any database, with a deadline or without."""
         selected_db = self.db_index
         self.select(db)
-        self._put(key, value, deadline_ms is not None, True)
+        cached = self._put(key, value, deadline_ms is not None, True)
         if deadline_ms is not None:
-            self._deadlines.set(key, deadline_ms)
+            self.database.set_deadline(cached, deadline_ms)
         self.select(selected_db)
 
     def contains_in(self, db: int, key: bytes) -> bool:
@@ -317,26 +327,16 @@ class Keyspace:
 
     def move(self, key: bytes, db: int, new_key: bytes) -> None:
         """Move an existing key and its deadline to `new_key` of `db`, replacing what is there."""
-        deadline_ms = self._deadlines.get(key)
+        deadline_ms = self.database.deadline(key)
         if self.context.semantics >= PROMPT_EXPIRY_SEMANTICS:
             self.contains_in(db, new_key)  # removes it if it has expired
-        if new_key in self.databases[db].value_table:
+        if self.databases[db].contains(new_key):
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
-        self.store(db, new_key, self._unlink(key), deadline_ms)
+        self.store(db, new_key, self._unlink(self.database.stored(key)), deadline_ms)
 
-    def _unlink(self, key: bytes, has_expired: bool = False) -> Value:
-        value = self._values.pop(key)
-        database = self.database
-        database.used_bytes -= KEY_BYTES + len(key)
-        if type(value) is bytes:
-            database.used_bytes -= len(value)
-        else:
-            database.discount(key, value)
-        if database.accesses:
-            database.accesses.pop(key, None)
-        position = database.key_index.remove(key)
-        if self._deadlines.count:
-            self._deadlines.key_removed(key, position)
+    def _unlink(self, cached: CachedKey, has_expired: bool = False) -> Value:
+        key, value = cached.key, cached.value
+        self.database.remove(cached)
         if not has_expired or self.context.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
         if self.local.changed is not None:
@@ -362,19 +362,21 @@ class Keyspace:
 
     def deadline(self, key: bytes) -> int | None:
         """Return the deadline of `key` in log time, None when it never expires."""
-        return self._deadlines.get(key)
+        return self.database.deadline(key)
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
-        self._deadlines.set(key, deadline_ms)
+        self.database.set_deadline(self.database.stored(key), deadline_ms)
         self._count_change(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
 
     def persist(self, key: bytes) -> bool:
         """Remove the deadline of `key`; return whether it had one."""
-        if not self._deadlines.remove(key):
+        cached = self._cache.find(key)
+        if cached is None or cached.deadline_ms < 0:
             return False
+        self.database.clear_deadline(cached)
         self._count_change(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
@@ -410,9 +412,12 @@ class Keyspace:
 
     def _sweep_window(self, window: int, keys_max: int) -> int:
         removed = 0
-        while removed < keys_max and (key := self._deadlines.last_key(window)) is not None:
-            self._release(self._unlink(key, has_expired=True))
-            self.notify(EXPIRED, b"expired", key)
+        while (
+            removed < keys_max and (position := self.database.deadlines.last_position(window)) >= 0
+        ):
+            cached = self._cache.find_at(position)
+            self._release(self._unlink(cached, has_expired=True))
+            self.notify(EXPIRED, b"expired", cached.key)
             removed += 1
         self.local.stats.expired += removed
         return removed
@@ -423,14 +428,16 @@ class Keyspace:
         for db, database in enumerate(self.databases):
             for key in database.expiring_hashes().due(self.now_ms, fields_max):
                 self.select(db)
-                hash_ = self._values[key]
-                if fields_max > 0 and isinstance(hash_, Hash) and not self._expired(key):
+                cached = self._cached[key]
+                hash_ = cached.value
+                if fields_max > 0 and isinstance(hash_, Hash) and not self._expired(cached):
                     # Finding a hash costs about as much as removing one of its fields.
                     fields_max -= 1 + self._expire_first_fields(key, hash_, fields_max)
         self.select(selected_db)
 
     def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
         """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
+        self._cache.will_change(self._cached[key])
         self.local.stats.expired_fields += sum([hash_.remove(field) for field in fields])
         self._uncounted[key] = None
         if self.local.changed is not None:
@@ -445,23 +452,28 @@ class Keyspace:
             self.expire_fields(key, hash_, hash_.ensure_deadlines().first_fields(count))
         else:
             self.local.stats.expired_fields += count
-            self._release(self._unlink(key, has_expired=True))
+            self._release(self._unlink(self._cached[key], has_expired=True))
             self.notify(HASH, b"hexpired", key)
             self.notify(GENERIC, b"del", key)
         return count
 
-    def _expires_before_write(self, key: bytes, old: Value) -> bool:
+    def _expires_before_write(self, cached: CachedKey) -> bool:
         """Remove a value that is about to be replaced, if it has expired; return whether so."""
         return (
             self.context.applying
             and self.context.semantics >= PROMPT_EXPIRY_SEMANTICS
-            and self._is_gone(key, old)
+            and self._is_gone(cached)
         )
 
-    def _is_gone(self, key: bytes, value: Value) -> bool:
-        if self._deadlines.count and self._expired(key):
+    def _is_gone(self, cached: CachedKey) -> bool:
+        if self._expired(cached):
             return True
-        return isinstance(value, Hash) and value.deadlines is not None and self._emptied(key, value)
+        value = cached.value
+        return (
+            isinstance(value, Hash)
+            and value.deadlines is not None
+            and self._emptied(cached.key, value)
+        )
 
     def _emptied(self, key: bytes, hash_: Hash) -> bool:
         """Like `_expired`, for the fields of a hash: return whether all of them have expired."""
@@ -483,23 +495,22 @@ class Keyspace:
         if len(self.local.seen_expired) < SEEN_EXPIRED_MAX and not self.imports.is_open():
             self.local.seen_expired[self.db_index, key] = None
 
-    def _expired(self, key: bytes) -> bool:
-        latest_ms = self.context.leader_ms if self.context.leader_ms > self.now_ms else self.now_ms
-        deadline_ms = self._deadlines.if_due(key, latest_ms)
+    def _expired(self, cached: CachedKey) -> bool:
+        deadline_ms = cached.deadline_ms
         if deadline_ms < 0:
             return False
         if deadline_ms < self.now_ms:
             if self.context.applying:
                 if self.imports.is_open():
                     return False
-                self._release(self._unlink(key, has_expired=True))
-                self.notify(EXPIRED, b"expired", key)
+                self._release(self._unlink(cached, has_expired=True))
+                self.notify(EXPIRED, b"expired", cached.key)
                 self.local.stats.expired += 1
             else:
-                self._note_expired(key)
+                self._note_expired(cached.key)
             return True
         if deadline_ms < self.context.leader_ms and not self.context.applying:
-            self._note_expired(key)
+            self._note_expired(cached.key)
             raise LogTimeBehind
         return False
 
@@ -522,7 +533,7 @@ class Keyspace:
             if self.has_feed:
                 self._append_event(db, FLUSHED, b"")
             self._count_keys_of(db)
-            self.databases[db] = Database()
+            self.databases[db] = Database(self.backing)
             self.local.lazy_free.add_database(database)
             if self._blocked_keys:
                 self.blocked.mark_database(db)
@@ -537,8 +548,8 @@ class Keyspace:
         """Resize to `count` databases, or more if the last ones still hold keys."""
         databases = self.databases
         while len(databases) > count and not databases[-1].size():
-            databases.pop()
-        databases += [Database() for _ in range(count - len(databases))]
+            self.local.lazy_free.add_database(databases.pop())
+        databases += [Database(self.backing) for _ in range(count - len(databases))]
         self.select(0)
 
     def swap(self, first_db: int, second_db: int) -> None:
@@ -578,6 +589,11 @@ class Keyspace:
         self.local.seen_expired.clear()
         for database in replaced.databases:
             self.local.lazy_free.add_database(database)
+        replaced.backing.close()
+
+    def tables(self) -> list[Table]:
+        """Return the table of each database."""
+        return [database.cache.table for database in self.databases]
 
     def free_some(self, items: int) -> bool:
         """Free about `items` keys or elements of dropped containers; return whether any remain."""
@@ -593,7 +609,7 @@ class Keyspace:
         for database in self.databases:
             if database.uncounted:
                 database.count_changed()
-            total += database.used_bytes
+            total += database.used_bytes()
             if database.deadlines.count:
                 total += DEADLINE_BYTES * database.deadlines.count
                 total += BUCKET_BYTES * database.deadlines.buckets()
@@ -603,21 +619,31 @@ class Keyspace:
         """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
         self.local.accesses = accesses
         for database in self.databases:
-            database.accesses = {}
+            database.accesses = AccessHistory()
 
     def idle_ms(self, key: bytes) -> int:
         """Return the idle time of `key`; the first call starts LRU tracking."""
-        return self._tracker().idle_ms(self.database.accesses, key, self.context.leader_ms)
+        return self._tracker().idle_ms(
+            self.database.accesses, self.database.stored(key).position, self.context.leader_ms
+        )
 
     def set_idle(self, key: bytes, idle_ms: int) -> None:
         """Set the idle time of `key`, and start LRU tracking for all keys."""
-        self._tracker().set_idle(self.database.accesses, key, idle_ms, self.context.leader_ms)
+        self._tracker().set_idle(
+            self.database.accesses,
+            self.database.stored(key).position,
+            idle_ms,
+            self.context.leader_ms,
+        )
 
     def set_frequency(self, key: bytes, counter: int) -> None:
         """Set the LFU counter of `key`; ignored without an LFU policy."""
         if self.local.accesses is not None:
             self.local.accesses.set_frequency(
-                self.database.accesses, key, counter, self.context.leader_ms
+                self.database.accesses,
+                self.database.stored(key).position,
+                counter,
+                self.context.leader_ms,
             )
 
     def _tracker(self) -> AccessTracker:
@@ -629,7 +655,9 @@ class Keyspace:
         """Return the LFU counter of `key`; -1 without an LFU policy."""
         if self.local.accesses is None or not self.local.accesses.counts:
             return -1
-        return self.local.accesses.frequency(self.database.accesses, key, self.context.leader_ms)
+        return self.local.accesses.frequency(
+            self.database.accesses, self.database.stored(key).position, self.context.leader_ms
+        )
 
     # --- the change feed ---------------------------------------------------------------------
 

@@ -9,9 +9,10 @@ from typing import Any, Final
 from respkv.keyspace.database import Database
 from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.expiring_hashes import ExpiringHashes
-from respkv.keyspace.key_index import KeyIndex
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
+from respkv.storage.table import Table
+from respkv.storage.word_array import WordArray
 
 ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed immediately
 BLOCK_ITEMS: Final = 40  # freeing one block of a long string costs as much as this many elements
@@ -22,8 +23,8 @@ class LazyFreeQueue:
 
     def __init__(self) -> None:
         self.freed = 0  # values
-        self._indexes: list[KeyIndex | Deadlines | ExpiringHashes] = []
-        self._values: list[dict[bytes, Value]] = []
+        self._indexes: list[Table | WordArray | Deadlines | ExpiringHashes] = []
+        self._databases: list[Database] = []
         self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
         self._strings: list[HugeString] = []
@@ -32,7 +33,7 @@ class LazyFreeQueue:
     def pending(self) -> int:
         """Return the number of values that wait to be freed."""
         large = len(self._containers) + len(self._strings) + len(self._blocks)
-        return large + sum(map(len, self._values))
+        return large + sum([database.size() for database in self._databases])
 
     def add_value(self, value: Value) -> None:
         """Queue a value that no key refers to any more; small values are not retained."""
@@ -46,10 +47,8 @@ class LazyFreeQueue:
 
     def add_database(self, database: Database) -> None:
         """Queue an entire database that was replaced by an empty one."""
-        self._indexes += (database.key_index, database.deadlines, database.expiring_hashes())
-        self._values.append(database.value_table)
-        self._dicts += (database.accesses, database.grown_bytes)
-        self._dicts += (database.unpacked_earlier, database.unpacked_lately)
+        database.cache.drop()
+        self._databases.append(database)
 
     def free_some(self, items: int) -> bool:
         """Drop about `items` references; return whether any are left."""
@@ -71,7 +70,7 @@ class LazyFreeQueue:
                 items = 0
             elif self._blocks:
                 items -= self._free_blocks(items)
-            elif self._values:
+            elif self._databases and not self._databases[-1].cache.pending_count:
                 items -= self._free_values(items)
             elif self._indexes:
                 freed = self._indexes[-1].free_some(items)
@@ -85,12 +84,15 @@ class LazyFreeQueue:
         return True
 
     def _free_values(self, items: int) -> int:
-        values = self._values[-1]
+        database = self._databases[-1]
         for freed in range(items):
-            if not values:
-                self._values.pop()
+            if not database.cache.by_key:
+                self._databases.pop()
+                self._indexes += (database.cache.table, database.accesses.words)
+                self._indexes += (database.deadlines, database.expiring_hashes())
+                self._dicts += (database.unpacked_earlier, database.unpacked_lately)
                 return freed + 1
-            self.add_value(values.popitem()[1])
+            self.add_value(database.cache.pop_value())
         return items
 
     def _free_blocks(self, items: int) -> int:

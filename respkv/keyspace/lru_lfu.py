@@ -7,9 +7,38 @@ database stores a time (LRU), or a minute and a counter (LFU).
 
 from typing import Final
 
+from respkv.storage.word_array import WORD_BITS, WORD_MASK, WordArray
+
 NEW_COUNTER: Final = 5  # for a key that was just written, so that it is not evicted next
 COUNTER_MAX: Final = 255
 MINUTE_MS: Final = 60_000
+_BIAS: Final = 1 << 61  # RESTORE may set a time before 1970
+
+
+class AccessHistory:
+    """One number for each key position of a database, in two words."""
+
+    def __init__(self) -> None:
+        self.words = WordArray()
+
+    def get(self, position: int, default: int) -> int:
+        """Return the number of a position, or `default` if it has none."""
+        stored = self.words.get(2 * position + 1) << WORD_BITS | self.words.get(2 * position)
+        return int(stored) - _BIAS if stored else default
+
+    def set(self, position: int, number: int) -> None:
+        """Replace the number of a position."""
+        stored = max(number + _BIAS, 1)
+        self.words.set_unsaved(2 * position, stored & WORD_MASK)
+        self.words.set_unsaved(2 * position + 1, stored >> WORD_BITS)
+
+    def key_removed(self, position: int, last: int) -> None:
+        """Follow the last key to the position of a removed one."""
+        if self.words.end():
+            for word in range(2):
+                self.words.set_unsaved(2 * position + word, self.words.get(2 * last + word))
+                self.words.set_unsaved(2 * last + word, 0)
+            self.words.truncate(2 * last)
 
 
 class AccessTracker:
@@ -26,39 +55,39 @@ class AccessTracker:
         self.since_ms = since_ms
         self._rng_state: int = 1
 
-    def touch(self, known: dict[bytes, int], key: bytes, now_ms: int) -> None:
-        """Record an access to `key`."""
+    def touch(self, known: AccessHistory, position: int, now_ms: int) -> None:
+        """Record an access to a key."""
         if not self.counts:
-            known[key] = now_ms
+            known.set(position, now_ms)
             return
         counter = NEW_COUNTER
-        if key in known:
-            counter = self.frequency(known, key, now_ms)
+        if known.get(position, -1) >= 0:
+            counter = self.frequency(known, position, now_ms)
             # Each step up is less likely than the last: by default 255 means about a million uses.
             self._rng_state = (self._rng_state * 1_103_515_245 + 12_345) & 0x7FFF_FFFF
             steps = max(counter - NEW_COUNTER, 0) * self.log_factor + 1
             if counter < COUNTER_MAX and (self._rng_state >> 8) % steps == 0:
                 counter += 1
-        known[key] = (now_ms // MINUTE_MS) << 8 | counter
+        known.set(position, (now_ms // MINUTE_MS) << 8 | counter)
 
-    def set_idle(self, known: dict[bytes, int], key: bytes, idle_ms: int, now_ms: int) -> None:
-        """Set the idle time of `key`; ignored under LFU."""
+    def set_idle(self, known: AccessHistory, position: int, idle_ms: int, now_ms: int) -> None:
+        """Set the idle time of a key; ignored under LFU."""
         if not self.counts:
-            known[key] = now_ms - idle_ms
+            known.set(position, now_ms - idle_ms)
 
-    def set_frequency(self, known: dict[bytes, int], key: bytes, counter: int, now_ms: int) -> None:
-        """Set the LFU counter of `key`; ignored under LRU."""
+    def set_frequency(self, known: AccessHistory, position: int, counter: int, now_ms: int) -> None:
+        """Set the LFU counter of a key; ignored under LRU."""
         if self.counts:
-            known[key] = (now_ms // MINUTE_MS) << 8 | counter
+            known.set(position, (now_ms // MINUTE_MS) << 8 | counter)
 
-    def idle_ms(self, known: dict[bytes, int], key: bytes, now_ms: int) -> int:
-        """Return the time since the last access to `key`."""
-        return max(0, now_ms - known.get(key, self.since_ms))
+    def idle_ms(self, known: AccessHistory, position: int, now_ms: int) -> int:
+        """Return the time since the last access to a key."""
+        return max(0, now_ms - known.get(position, self.since_ms))
 
-    def frequency(self, known: dict[bytes, int], key: bytes, now_ms: int) -> int:
-        """Return the LFU counter of `key`, decayed by one for each idle period."""
+    def frequency(self, known: AccessHistory, position: int, now_ms: int) -> int:
+        """Return the LFU counter of a key, decayed by one for each idle period."""
         minutes = now_ms // MINUTE_MS
-        entry = known.get(key, -1)
+        entry = known.get(position, -1)
         if entry < 0:
             entry = (self.since_ms // MINUTE_MS) << 8 | NEW_COUNTER
         counter = entry & 0xFF

@@ -23,17 +23,17 @@ def unpack(database: Database, key: bytes, packed: Container) -> Container:
     """Replace the packed value at `key` by its unpacked form, and return that."""
     database.unpackings += 1
     value = packed.unpacked()
-    database.change_form(key, packed, value)
+    database.change_form(key, value)
     return value
 
 
 def pack(database: Database, key: bytes) -> None:
-    """Replace the value at `key` by its packed form, if the key exists and the value is small."""
-    value = database.get(key)
+    """Replace the value at `key` by its packed form, if it is cached and small."""
+    value = database.get_cached(key)
     if isinstance(value, Container):
         packed = packed_if_small(value)
         if packed is not value and isinstance(packed, Container):
-            database.change_form(key, value, packed)
+            database.change_form(key, packed)
 
 
 def pack_some(databases: list[Database], unpacked_max: int, now_ms: int | None) -> bool:
@@ -86,7 +86,7 @@ def _pack_idle(database: Database, now_ms: int, keys_max: int) -> int:
     count = min(len(database.unpacked_earlier), keys_max)
     for _ in range(count):
         key = database.unpacked_earlier.popitem()[0]
-        value = database.get(key)
+        value = database.get_cached(key)
         if isinstance(value, Container) and value.is_small():
             if value.heat:
                 value.heat = 0

@@ -4,14 +4,15 @@ from typing import Final
 from zlib import crc32
 
 from respkv.log.damage import LogDamaged, UnknownFormat
-from respkv.log.files import FileSystem, join
+from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.segment import segment_names
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX
 
 _FORMAT: Final = b"respkv log format "
 _VERSION: Final = b"1"
+CHECKPOINTS_VERSION: Final = b"2"  # the log may begin after a checkpoint that has no snapshot file
 _IDENTITY: Final = "identity"
 _UNFINISHED_SUFFIX: Final = ".new"
-_SNAPSHOT_PREFIX: Final = "snapshot-"
 _BYTES_MAX: Final = 256
 
 
@@ -31,7 +32,7 @@ def has_identity(fs: FileSystem, directory: str) -> bool:
     version, _, _ = found.removeprefix(_FORMAT).partition(b" ")
     if found != _identity(version):
         raise LogDamaged(path, 0, f"invalid contents {found[:64]!r}")
-    if version != _VERSION:
+    if version not in (_VERSION, CHECKPOINTS_VERSION):
         raise UnknownFormat(path, found.decode(errors="replace").strip())
     return True
 
@@ -42,15 +43,9 @@ def _identity(version: bytes) -> bytes:
     return b"%b %08x\n" % (line, crc32(line))
 
 
-def write_identity(fs: FileSystem, directory: str) -> None:
+def write_identity(fs: FileSystem, directory: str, version: bytes = _VERSION) -> None:
     """Write the identity file; from now on, missing segments mean that the log was lost."""
-    path = join(directory, _IDENTITY)
-    file = fs.open(path + _UNFINISHED_SUFFIX, create=True)
-    file.write_at(0, _identity(_VERSION))
-    file.datasync()
-    file.close()
-    fs.rename(path + _UNFINISHED_SUFFIX, path)
-    fs.sync_directory(directory)
+    replace_file(fs, directory, _IDENTITY, _identity(version))
 
 
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
@@ -61,7 +56,8 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
     """
     names = fs.names(directory)
     has_snapshots = any(
-        name.startswith(_SNAPSHOT_PREFIX) and not name.endswith(_UNFINISHED_SUFFIX)
+        name.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
+        and not name.endswith(_UNFINISHED_SUFFIX)
         for name in names
     )
     if identity or has_snapshots:

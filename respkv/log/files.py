@@ -101,6 +101,10 @@ class FileSystem(Protocol):
         """
         ...
 
+    def is_cached(self, file: File, offset: int, size: int) -> bool:
+        """Return False if reading these bytes is known to wait for the device."""
+        ...
+
     def share(self, path: str, size: int) -> memoryview:
         """Create a memory-mapped file, so that writes to the returned memory survive a crash.
 

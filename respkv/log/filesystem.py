@@ -161,6 +161,10 @@ class RealFileSystem:
         finally:
             file.close()
 
+    def is_cached(self, file: File, offset: int, size: int) -> bool:
+        """Return False if reading these bytes is known to wait for the device."""
+        return system.is_cached(file.fd, size, offset)
+
     def share(self, path: str, size: int) -> memoryview:
         """Create a file and return a shared memory mapping of it.
 

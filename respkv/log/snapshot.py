@@ -1,23 +1,24 @@
 """Snapshot files: a partition's entire state at one log position, in checksummed chunks.
 
-Header: magic, partition u32, index u64, term u64, crc32. Then chunks: size u32, crc32 (over the
-file offset and the bytes), bytes. A chunk of size 0 ends the file. A file is renamed into place
-only when complete and synced, so a snapshot that fails its checks is damaged, never torn.
+Header: magic, partition u32, index u64, term u64, crc32. Then the chunks (`chunks.py`). A file is
+renamed into place only when complete and synced, so one that fails its checks is damaged, never torn.
+
+A checkpoint of the storage engine can take the place of a snapshot. Only its name is known here.
 """
 
 import struct
-from collections.abc import Callable, Collection, Generator
-from contextlib import closing
+from collections.abc import Callable, Generator
 from typing import Final
 from zlib import crc32
 
+from respkv.log.chunks import frame_chunks, read_chunks
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
 
 _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
-_CHUNK: Final = struct.Struct("<II")
 SNAPSHOT_PREFIX: Final = "snapshot-"
+CHECKPOINT_PREFIX: Final = "checkpoint-"
 _SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 _READ_AHEAD_BYTES: Final = 16 << 10
 
@@ -28,11 +29,13 @@ def snapshot_name(partition: int, index: int, term: int) -> str:
 
 
 class SnapshotName:
-    """The parts of a snapshot's file name."""
+    """A saved state, from the name of its snapshot file or of its checkpoint's manifest."""
 
     def __init__(self, name: str) -> None:
-        partition, index, term = name.removeprefix(SNAPSHOT_PREFIX).split("-")
-        self.name = name
+        numbers = name.removeprefix(SNAPSHOT_PREFIX).removeprefix(CHECKPOINT_PREFIX)
+        partition, index, term = numbers.split("-")
+        self.name = SNAPSHOT_PREFIX + numbers
+        self.checkpoint = CHECKPOINT_PREFIX + numbers
         self.partition = int(partition)
         self.index = int(index, 16)
         self.term = int(term, 16)
@@ -40,21 +43,18 @@ class SnapshotName:
 
 def snapshots(fs: FileSystem, directory: str, partition: int) -> list[SnapshotName]:
     """Return the partition's snapshots, oldest first."""
-    found = [
-        SnapshotName(name)
-        for name in fs.names(directory)
-        if name.startswith(f"{SNAPSHOT_PREFIX}{partition}-") and not name.endswith(".new")
-    ]
+    return _saved(fs, directory, f"{SNAPSHOT_PREFIX}{partition}-")
+
+
+def checkpoints(fs: FileSystem, directory: str, partition: int) -> list[SnapshotName]:
+    """Return the partition's checkpoints, oldest first."""
+    return _saved(fs, directory, f"{CHECKPOINT_PREFIX}{partition}-")
+
+
+def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
+    names = fs.names(directory)
+    found = [SnapshotName(at) for at in names if at.startswith(prefix) and not at.endswith(".new")]
     return sorted(found, key=lambda snapshot: snapshot.index)
-
-
-def newest_bytes(fs: FileSystem, directory: str, partition: int) -> int:
-    """Return the size of the partition's newest snapshot, 0 if it has none."""
-    found = snapshots(fs, directory, partition)
-    if not found:
-        return 0
-    with closing(fs.open(join(directory, found[-1].name))) as file:
-        return file.size()
 
 
 def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> None:
@@ -65,26 +65,16 @@ def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> 
 
 
 def remove_all(fs: FileSystem, directory: str, partition: int) -> None:
-    """Remove every snapshot of a partition, including unfinished ones."""
+    """Remove every snapshot and manifest of a partition, including unfinished ones."""
     for name in fs.names(directory):
-        if name.startswith(f"{SNAPSHOT_PREFIX}{partition}-"):
+        if name.startswith((f"{SNAPSHOT_PREFIX}{partition}-", f"{CHECKPOINT_PREFIX}{partition}-")):
             fs.remove(join(directory, name))
 
 
-def remove_unfinished(
-    fs: FileSystem, directory: str, partition: int, index: int, term: int
-) -> None:
-    """Remove the temporary file of a failed snapshot, to free its disk space."""
-    name = snapshot_name(partition, index, term) + ".new"
-    if name in fs.names(directory):
-        fs.remove(join(directory, name))
-
-
-def remove_strays(fs: FileSystem, directory: str, partitions: Collection[int]) -> None:
-    """Remove the snapshots of partitions that are no longer in the WAL."""
-    for name in fs.names(directory):
-        if name.startswith(SNAPSHOT_PREFIX) and SnapshotName(name).partition not in partitions:
-            fs.remove(join(directory, name))
+def snapshot_head(state: SnapshotName) -> bytes:
+    """Return the header of a snapshot file."""
+    head = _HEAD.pack(_MAGIC, state.partition, state.index, state.term, 0)[:-4]
+    return head + struct.pack("<I", crc32(head))
 
 
 class SnapshotWriter:
@@ -97,29 +87,22 @@ class SnapshotWriter:
         self._directory = directory
         self._name = snapshot_name(partition, index, term)
         self._file = fs.open(join(directory, self._name + ".new"), create=True)
-        head = _HEAD.pack(_MAGIC, partition, index, term, 0)[:-4]
         self._offset = 0
         self._unsynced = 0
         self._is_open = True
         try:
-            self._put(head + struct.pack("<I", crc32(head)))
+            self._put(snapshot_head(SnapshotName(self._name)))
         except OSError:
             self.close()
             raise
 
     def write(self, *chunks: bytes) -> None:
         """Append chunks, none of them empty, with one write."""
-        parts: list[bytes] = []
-        offset = self._offset
-        for chunk in chunks:
-            checksum = crc32(chunk, crc32(struct.pack("<Q", offset)))
-            parts += (_CHUNK.pack(len(chunk), checksum), chunk)
-            offset += _CHUNK.size + len(chunk)
-        self._put(b"".join(parts))
+        self._put(frame_chunks(self._offset, chunks))
 
     def finish(self) -> None:
         """Sync the file, rename it into place, and sync the directory."""
-        self._put(_CHUNK.pack(0, crc32(struct.pack("<Q", self._offset))))
+        self.write(b"")
         self._file.datasync()
         self.close()
         path = join(self._directory, self._name)
@@ -199,19 +182,7 @@ def read_snapshot_chunks(
     Raises:
         LogDamaged: a chunk is missing or corrupt.
     """
-    offset = _HEAD.size
-    while True:
-        chunk_head = read_at(offset, _CHUNK.size)
-        if len(chunk_head) < _CHUNK.size:
-            raise LogDamaged(path, offset, "the file is truncated")
-        size, checksum = _CHUNK.unpack(chunk_head)
-        chunk = read_at(offset + _CHUNK.size, size)
-        if len(chunk) != size or checksum != crc32(chunk, crc32(struct.pack("<Q", offset))):
-            raise LogDamaged(path, offset, "chunk checksum mismatch")
-        if size == 0:
-            return
-        yield chunk
-        offset += _CHUNK.size + size
+    return read_chunks(read_at, path, _HEAD.size)
 
 
 class SnapshotFile:

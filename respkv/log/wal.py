@@ -87,8 +87,6 @@ class Wal:
         # An encoded batch whose write to preallocated space failed with ENOSPC
         self._unwritten = b""
         self._release_lsn = 0  # the batch that made earlier segments unnecessary
-        self._builders: set[int] = set()  # partitions whose snapshot is built from closed segments
-        self._is_recycling_deferred = False
         self._sealed = False
         self._failed = False
         self._spares = Spares(fs, directory, segment_bytes)
@@ -395,7 +393,7 @@ class Wal:
     # --- segments ----------------------------------------------------------------------------
 
     def roll(self) -> bool:
-        """Close the current segment, so that a snapshot can be built from closed segments.
+        """Close the current segment, so that the next checkpoints can free it.
 
         Call this between batches. Return False if there is no disk space for another segment.
         """
@@ -483,20 +481,6 @@ class Wal:
         """Return the names of all segments but the current one, oldest first."""
         return [segment.name for segment in self._segments[:-1]]
 
-    def hold_segments(self, partition: int) -> None:
-        """Defer recycling while a partition's snapshot is built.
-
-        The builder scans all closed segments, also those that only another partition needed.
-        """
-        self._builders.add(partition)
-
-    def release_segments(self, partition: int) -> None:
-        """End `hold_segments`, and do the deferred recycling after the last build."""
-        self._builders.discard(partition)
-        if self._is_recycling_deferred and not self._builders:
-            with contextlib.suppress(DiskFull):  # the next snapshot recycles them
-                self.recycle()
-
     def recycle(self) -> None:
         """Recycle or delete the oldest segments whose entries are covered by durable snapshots.
 
@@ -506,9 +490,6 @@ class Wal:
         free = 0
         while free < len(self._segments) - 1 and self._is_covered(self._segments[free]):
             free += 1
-        self._is_recycling_deferred = bool(free and self._builders)
-        if self._is_recycling_deferred:
-            free = 0
         needed_lsn = self._release_lsn
         if free:
             needed_lsn = max(needed_lsn, self._segments[-1].first_lsn)  # LSN of the checkpoint

@@ -45,6 +45,7 @@ from respkv.node.multiraft.leadership_transfer import redirect_clients_before_st
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.port import SentinelPort
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.export_process import ExportProcesses
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
@@ -53,6 +54,7 @@ from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.node_storage import NodeStorage
 from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
@@ -63,7 +65,6 @@ logger = logging.getLogger("respkv")
 
 TICK_SECONDS = 0.1
 STALLED_SECONDS = 0.05  # a tick this late first reads the pending peer messages
-SNAPSHOT_CHILD = "respkv.node.snapshot_child"
 LOADING_SLICE_SECONDS = 0.005
 FREEING_BYTES_MIN = 2 << 20  # WAL space that DEL and FLUSHALL need in order to run on a full disk
 SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
@@ -93,7 +94,6 @@ class Process:
         config: Config,
         syncer: Syncer,
         fs: FileSystem,
-        snapshot_child: str = SNAPSHOT_CHILD,
     ) -> None:
         self._config = config
         if config["cluster-enabled"]:
@@ -120,27 +120,22 @@ class Process:
         # never leads and never writes a file, and it answers LOADING in request order.
         wal = Wal(fs, self._directory, SEGMENT_BYTES)
         self._runtime = NodeRuntime(self._loop, wal, syncer)
+        storage = self._runtime.storage = NodeStorage(fs, self._directory)
+        storage.trim_cache(config["cache-memory"])
         self.node = node = Node(
             config, self, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
         node.users.hash_logins.use_token(secrets.token_hex(32))
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         node.backups = BackupService(config, fs, self._directory, self._runtime, node.replicas)
-        node.snapshots = SnapshotScheduler(
-            config,
-            self._runtime,
-            node.snapshot_managers,
-            self.spawn,
-            fs,
-            snapshot_child,
-            node.alarms,
-            node.backups,
-        )
+        node.snapshots = SnapshotScheduler(config, self._runtime, node.snapshot_managers)
+        storage.before_truncating = node.backups.keeping
+        storage.export_in_child = ExportProcesses(storage.volume, self.spawn, node.snapshots).export
         self._disk_watch = DiskWatch(node)
         self._sentinel = SentinelPort(node)
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
-        keyspace = Keyspace(config["databases"])
+        keyspace = Keyspace(config["databases"], storage.new_backing(0))
         self._install_replica(
             Replica(0, raft, keyspace, (0, 0), self._log_writer, self._runtime, NoPeers())
         )
@@ -156,9 +151,7 @@ class Process:
         self._log_writer = self._runtime.log_writer = LogWriter(wal, self._runtime, always)
 
     def _install_replica(self, replica: Replica) -> None:
-        manager = SnapshotManager(
-            replica, self._wal, self._log_writer, self._runtime, self._fs, self._directory
-        )
+        manager = SnapshotManager(replica)
         self._adopt(replica)
         node = self.node
         node.replica = node.router = replica
@@ -353,7 +346,6 @@ class Process:
         manager = self.node.snapshot_managers()[0]
         cluster = self._begin_cluster()
         cluster.start_from_standalone(self.node.replica, manager)
-        self.node.snapshots.consistency_check = cluster.consistency_check
 
     async def _load_and_tick(self, opening: Steps[Wal]) -> None:
         try:
@@ -376,7 +368,6 @@ class Process:
             if self._cluster.needs_peers:  # peers may start only after READY
                 self._supervisor.ready()
             await self._cluster.bootstrap()
-            self.node.snapshots.consistency_check = self._cluster.consistency_check
             await self._run_steps(self._cluster.recover())
             self._cluster.join()
             router = self._cluster.start()
@@ -387,8 +378,6 @@ class Process:
             self.node.tracking.update_watching()
             return
         recovering = recovering_replica(
-            self._fs,
-            self._directory,
             self._wal,
             self._log_writer,
             self._runtime,
@@ -558,7 +547,8 @@ class Process:
             if policy == "everysec" and time.monotonic() - synced_at >= 1:
                 synced_at = time.monotonic()
                 self._log_writer.sync_in_background()
-            self.node.snapshots.start_due()
+            self.node.snapshots.tick()
+            self._runtime.storage.trim_cache(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.
             if ticks % 10 == 0 or not self._wal.full:
                 self._replenish_spares()
@@ -588,7 +578,8 @@ class Process:
         if self._cluster is not None:
             await self._cluster.close()
         self._runtime.close()
-        while self._is_filling:  # closing the WAL releases the directory lock
+        # Closing the WAL releases the directory lock.
+        while self._is_filling or self._runtime.blocking_calls:
             await asyncio.sleep(0.001)
         if self._backup_state_write is not None:
             await self._backup_state_write

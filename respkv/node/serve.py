@@ -7,7 +7,7 @@ from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.node import Node
-from respkv.node.process import SNAPSHOT_CHILD, Process
+from respkv.node.process import Process
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.fsync_process import SyncHelper
 from respkv.system import system
@@ -17,13 +17,11 @@ def serve(
     config: Config,
     fs: FileSystem | None = None,
     datasync: Callable[[int], None] = system.datasync,
-    snapshot_child: str = SNAPSHOT_CHILD,
     begun: Callable[[Node], None] = lambda _: None,
 ) -> None:
     """Run a node until it is stopped. `begun` is called on the event loop before loading starts.
 
-    Tests inject disk faults through `fs`, through `datasync`, which syncs the WAL's file
-    descriptor, and through `snapshot_child`, the module that builds snapshots.
+    Tests inject disk faults through `fs`, and through `datasync`, which syncs the WAL.
 
     Raises:
         DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: a fatal error.
@@ -32,7 +30,7 @@ def serve(
     files = RealFileSystem() if fs is None else fs
 
     async def main() -> None:
-        process = Process(config, syncer, files, snapshot_child)
+        process = Process(config, syncer, files)
         begun(process.node)
         await process.run()
 

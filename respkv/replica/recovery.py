@@ -2,21 +2,20 @@
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import Raft
-from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import LogDamaged
-from respkv.log.files import FileSystem
 from respkv.log.partition import RecoveredPartition
+from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name
 from respkv.log.wal import Wal
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
-from respkv.replica.snapshots.builder import load_latest
-from respkv.steps import Steps
+from respkv.replica.snapshots.saved_states import loading_state
+from respkv.steps import Steps, complete
+from respkv.storage.manifest import read_manifest
+from respkv.storage.volume import FileSet
 
 
 def recovering_replica(
-    fs: FileSystem,
-    directory: str,
     wal: Wal,
     log_writer: LogWriter,
     runtime: Runtime,
@@ -26,7 +25,7 @@ def recovering_replica(
     voters: list[int],
     databases: int,
 ) -> Steps[Replica]:
-    """Load the partition's snapshot, one chunk per step, and return its replica.
+    """Open the partition's saved state in steps, and return its replica.
 
     The replica reads the entries after the snapshot from disk once they are known to be committed.
     `voters` are the partition's initial voters.
@@ -35,18 +34,12 @@ def recovering_replica(
         LogDamaged: the snapshot that the log relies on is missing or corrupt.
     """
     found = wal.recovered.get(partition) or RecoveredPartition(partition)
-    keyspace, index, term = Keyspace(databases), 0, 0
-    if found.snapshot_index:
-        keyspace, index, term = yield from load_latest(
-            fs, directory, partition, found.snapshot_index, databases
-        )
-    if (index, term) != (found.snapshot_index, found.snapshot_term):
-        raise LogDamaged(
-            directory,
-            0,
-            f"the log starts after snapshot {found.snapshot_term}.{found.snapshot_index} of "
-            f"partition {partition}, which is missing",
-        )
+    index, term = found.snapshot_index, found.snapshot_term
+    state = SnapshotName(snapshot_name(partition, index, term))
+    backing = runtime.storage.new_backing(partition)
+    assert backing.store is not None
+    _remove_unused(backing.store.file_set, state)
+    keyspace = yield from loading_state(backing, state, databases)
     raft = Raft(
         node_id,
         voters,
@@ -61,6 +54,28 @@ def recovering_replica(
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
     return Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+
+
+def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:
+    """Remove all checkpoints but that of `state`, and the files that it does not name."""
+    fs, directory = file_set.volume.fs, file_set.volume.directory
+    names = fs.names(directory)
+    if state.checkpoint in names:
+        manifest = read_manifest(file_set.volume, state.checkpoint)
+        file_set.add_manifest(state.checkpoint, manifest.files())
+    elif state.index and state.name not in names:
+        raise LogDamaged(
+            directory,
+            0,
+            f"the log starts after snapshot {state.term}.{state.index} of partition "
+            f"{state.partition}, which is missing",
+        )
+    for other in checkpoints(fs, directory, state.partition):
+        if other.name != state.name:
+            file_set.remove_manifest(other.checkpoint)
+    file_set.find_obsolete()
+    if state.checkpoint not in names:  # loading may need the space of an interrupted attempt
+        complete(file_set.deleting())
 
 
 def _configuration(found: RecoveredPartition) -> Configuration | None:

@@ -39,6 +39,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
 from respkv.replica.runtime import Peers, Runtime
 from respkv.scripts.preemption import Run
+from respkv.storage.store import Store
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
@@ -71,7 +72,7 @@ class Replica(WritePath):
         self._snapshot_peers: list[int] = []
         self.awaits_record = False  # an installed snapshot is not yet recorded in the WAL
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
-        self.wants_pause = False  # see `is_paused`
+        self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
         self.poison = PoisonEntries(partition, raft)
@@ -404,7 +405,6 @@ class Replica(WritePath):
         """Return whether a batch may run speculatively: this leader has applied its whole log."""
         return (
             self.speculative_run is None
-            and not self.wants_pause
             and self.raft.role == LEADER
             and self.log_clock.is_set
             and not self.raft.is_transferring
@@ -445,18 +445,10 @@ class Replica(WritePath):
 
     # --- applying ----------------------------------------------------------------------------
 
-    @property
-    def is_paused(self) -> bool:
-        """Whether applying is paused, because a snapshot of the live keyspace is being written.
-
-        The pause begins once a speculative run, if there is one, is committed or lost.
-        """
-        return self.wants_pause and self.speculative_run is None
-
     def _apply_committed(self) -> None:
         applied_commands = 0
         while self.applied_index < self.raft.commit_index:
-            if self.lost_state or self.awaits_record or self.is_paused:
+            if self.lost_state or self.awaits_record:
                 return
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
@@ -478,6 +470,8 @@ class Replica(WritePath):
             marks[APPLYING] = entry.index
             applied_commands += self._apply(entry)
             marks[APPLIED] = entry.index
+            if self.after_entry is not None:
+                self.after_entry()
             while self._when_applied and self._when_applied[0][0] <= entry.index:
                 self._when_applied.pop(0)[1]()
 
@@ -692,6 +686,13 @@ class Replica(WritePath):
 
     # --- snapshots and divergence ------------------------------------------------------------
 
+    @property
+    def store(self) -> Store:
+        """The files of the current keyspace."""
+        store = self.keyspace.backing.store
+        assert store is not None
+        return store
+
     def pop_snapshot_peers(self) -> list[int]:
         """Remove and return the followers that need a snapshot: their next entry is compacted."""
         peers, self._snapshot_peers = self._snapshot_peers, []
@@ -779,7 +780,7 @@ class Replica(WritePath):
             InvariantViolation: the loaded keyspace has a different digest.
         """
         old = self.keyspace
-        keyspace = load_state(list(dump_state(old)))
+        keyspace = load_state(dump_state(old), old.backing.another())
         if state_digest(keyspace) != state_digest(old):
             raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")
         keyspace.inherit_from(old)

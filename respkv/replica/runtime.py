@@ -4,12 +4,14 @@ Interfaces that are called on every turn are base classes rather than protocols,
 code can call those without an attribute lookup.
 """
 
+from collections.abc import Callable
 from typing import Protocol
 
 from respkv.clock import Clock, Rng
 from respkv.consensus.messages import Message
 from respkv.keyspace.local import Change
 from respkv.replica.client import Client
+from respkv.replica.node_storage import NodeStorage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
@@ -32,6 +34,7 @@ class Runtime(Clock):
 
     rng: Rng
     notifier: Notifier
+    storage: NodeStorage
     inputs: int = 0  # counts the arrivals of requests from the node's clients
     has_readers: bool = False  # this turn has clients that need not wait for its sync
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
@@ -50,6 +53,12 @@ class Runtime(Clock):
 
     def run_steps(self, steps: Steps[None]) -> None:
         """Run `steps` to completion, a few milliseconds per turn, serving clients in between."""
+        raise NotImplementedError
+
+    def run_blocking(
+        self, call: Callable[[], None], then: Callable[[OSError | None], None]
+    ) -> None:
+        """Run a call that waits for the disk on a thread, and pass its error to `then` later."""
         raise NotImplementedError
 
     def replies_ready(self, client: Client) -> None:

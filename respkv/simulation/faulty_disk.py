@@ -7,7 +7,7 @@ import errno
 from dataclasses import dataclass, field
 
 from respkv.clock import Rng
-from respkv.log.files import NOTHING_STAGED, DirectoryLocked
+from respkv.log.files import NOTHING_STAGED, DirectoryLocked, File
 
 SECTOR = 512
 
@@ -168,6 +168,10 @@ class FaultyDisk:
         """Sync a file and return its durable content, bypassing the page cache."""
         self.open(path).datasync()
         return bytes(self._names[path].durable)
+
+    def is_cached(self, file: File, offset: int, size: int) -> bool:
+        """Decide at random whether a read would wait for the device."""
+        return self.rng.below(4) > 0
 
     def share(self, path: str, size: int) -> memoryview:
         """Create a file and return a view of it, like a shared mapping that is never synced."""

@@ -9,15 +9,19 @@ from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.node import Node
+from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.node_storage import NodeStorage
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.world import MILLISECOND, SECOND, World
-from respkv.steps import Steps
+from respkv.steps import Steps, failure_of
 
 WALL_AT_START_MS = 1_700_000_000_000
+DIRECTORY = "data"
+CACHE_BYTES = (0, 2 << 10, 16 << 10, 64 << 20)  # each process draws one, so that replicas differ
 PORT_BASE = 7000  # a node's port is this plus its number
 
 
@@ -135,9 +139,14 @@ class Host(Runtime):
         self._turn_requested = self._in_turn = False
         self._ready_clients: list[Client] = []
         self.send_messages: Callable[[], None] = lambda: None
+        self.storage = NodeStorage(self.disk, DIRECTORY)
+        self.storage.volume.file_bytes_min, self.storage.volume.buffer_bytes = 2 << 10, 256
+        self.cache_bytes = CACHE_BYTES[self.rng.below(len(CACHE_BYTES))]
+        self.storage.trim_cache(self.cache_bytes)
         host: Any = self  # implements the parts of `NodeRuntime` that the node uses
         self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()
+        self.node.snapshots = SnapshotScheduler(self.config, host, self.node.snapshot_managers)
         self.node.long_replies = SimulatedStreamedReplies(self)
 
     def retire(self) -> None:
@@ -227,6 +236,20 @@ class Host(Runtime):
         """Run an incremental job, one step per event."""
         if next(steps, None) is not None:
             self.later(self.step_time(), lambda: self.run_steps(steps))
+
+    def run_blocking(
+        self, call: Callable[[], None], then: Callable[[OSError | None], None]
+    ) -> None:
+        """Run a call after a random delay, and `then` after another; the node may crash in between."""
+
+        def run() -> None:
+            if self.world.now < self.disk_hangs_until:
+                self.later(50 * MILLISECOND, run)
+            else:
+                failure = failure_of(call)
+                self.later(self.world.between(0, MILLISECOND), lambda: then(failure))
+
+        self.later(self.world.between(*self.sync_us), run)
 
     def step_time(self) -> int:
         """Return the delay before the next step, in microseconds."""

@@ -1,6 +1,6 @@
 """One simulated node: WAL, bootstrap, replicas and router on a faulty disk and a skewed clock."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
@@ -9,36 +9,27 @@ from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.join import Answer
 from respkv.errors import CommandError
 from respkv.log.apply_marks import ApplyMarks
-from respkv.log.damage import LogDamaged
 from respkv.log.wal import Wal
 from respkv.node.cluster import coordinator as product
 from respkv.node.disk_watch import DiskWatch
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.builder import SnapshotBuilder
 from respkv.replica.snapshots.manager import (
-    SnapshotJob,
     SnapshotManager,
-    begin_snapshots,
-    due_snapshots,
 )
-from respkv.simulation.host import PORT_BASE, Host
+from respkv.simulation.host import DIRECTORY, PORT_BASE, Host
 from respkv.simulation.peers import Frame, SimulatedPeers
 from respkv.simulation.world import MILLISECOND, SECOND, Network, World
 from respkv.steps import Steps, finish
 
-DIRECTORY = "data"
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
 LOG_CACHE_BYTES = 1 << 10  # a few entries, so that any lagging follower is served from disk
-LIVE_SNAPSHOT_ONE_IN = 4  # share of snapshots written in-process, as after an OOM kill
 DISK_FULL = b"MISCONF no room for another segment of the log"
 BOOTSTRAP_RETRY = 50 * MILLISECOND
 JOIN_RETRY = 500 * MILLISECOND
 ANSWER_TIMEOUT = 2 * SECOND
-
-Run = Callable[[Callable[[], object]], object]  # runs a call in one simulated process
 
 
 class ClusterNetwork(Protocol):
@@ -78,6 +69,7 @@ class Machine(Host):
     log_bytes_between_snapshots: ClassVar[int] = LOG_BYTES_BETWEEN_SNAPSHOTS
 
     def __init__(self, others: ClusterNetwork, number: int, options: dict[str, str]) -> None:
+        options = {"snapshot-log-bytes": f"{self.log_bytes_between_snapshots}", **options}
         super().__init__(others.world, number, options)
         self._others = others
         self.alive = False
@@ -89,8 +81,6 @@ class Machine(Host):
         self.bootstrap_error = ""  # why bootstrap is not complete
         self.member: Member
         self._delayed: list[Callable[[], object]] = []
-        self._saved: dict[int, SnapshotManager] = {}
-        self._saving = False
 
     @property
     def snapshot_managers(self) -> dict[int, SnapshotManager]:
@@ -118,7 +108,7 @@ class Machine(Host):
         self.reset()
         self.incarnation += 1
         self.alive = True
-        self.booted = self.paused = self._saving = False
+        self.booted = self.paused = False
         self.bootstrap_error = ""
         self._delayed = []
         self.guard(self._boot)
@@ -176,10 +166,6 @@ class Machine(Host):
     def guard(self, call: Callable[[], object]) -> None:
         """Run a call in the node's process; a hook for subclasses."""
         call()
-
-    def new_child(self) -> Run:
-        """Return a function that runs calls in a new child process."""
-        return lambda call: call()
 
     def later(self, delay: int, call: Callable[[], object]) -> None:
         """Schedule a call that runs only if this incarnation is still alive."""
@@ -316,7 +302,8 @@ class Machine(Host):
         self._disk_watch.tick()
         self.member.tick(self._disk_watch.is_stalled)
         self.node.users.poll()
-        self._snapshot_if_due()
+        self.node.snapshots.tick()
+        self.storage.trim_cache(self.cache_bytes)
         self._prepare_spare()
         self.node.close_answered()
 
@@ -339,89 +326,3 @@ class Machine(Host):
             self.world.count("disks full")
         for replica in replicas:
             replica.refusals.refuse_writes(refusal)
-
-    # --- snapshots ---------------------------------------------------------------------------
-
-    def _snapshot_if_due(self) -> None:
-        if self._saving:
-            return
-        due = due_snapshots(
-            self.snapshot_managers.values(),
-            self.wal,
-            self.log_bytes_between_snapshots,
-            oldest_only=True,
-        )
-        if due:
-            self._saving = True
-            if self.world.between(1, LIVE_SNAPSHOT_ONE_IN) == 1:
-                self.log_writer.call_when_written(lambda: self._begin_live(due[0]))
-                return
-            child = self.new_child()
-            self._saved = {manager.partition: manager for manager in due}
-            begin_snapshots(
-                due, self.wal, self.log_writer, lambda jobs: self._build_next(jobs, child)
-            )
-
-    def _begin_live(self, manager: SnapshotManager) -> None:
-        self.wal.roll()
-        self.later(MILLISECOND, partial(self._write_live, manager, manager.writing_live()))
-
-    def _write_live(self, manager: SnapshotManager, steps: Steps[bool]) -> None:
-        try:
-            next(steps)
-        except StopIteration as end:
-            ok = end.value
-        except OSError:
-            ok = False
-        else:
-            delay = self.world.between(100, 20 * MILLISECOND)
-            self.later(delay, partial(self._write_live, manager, steps))
-            return
-        if ok:
-            self.live_snapshot_written(manager.partition)
-        manager.ended(ok, partial(setattr, self, "_saving", False))
-
-    def live_snapshot_written(self, partition: int) -> None:
-        """Count a snapshot that was written in-process; the replica is still paused."""
-        self.world.count("snapshots written by the server")
-
-    def _build_next(self, jobs: list[SnapshotJob] | None, child: Run) -> None:
-        """Build the snapshots one at a time, as the real child process does."""
-        if not jobs:
-            self._saving = False
-            return
-        job = jobs[0]
-        self.member.consistency_check.begun([job])
-        databases = self.config["databases"]
-        builder = SnapshotBuilder(
-            self.disk, DIRECTORY, job.segments, [job.partition], databases, paranoid=True
-        )
-        self._build(builder.build(job.partition, job.index, job.term), jobs, child)
-
-    def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
-        """Count a snapshot that a child process has written."""
-        self.world.count("snapshots built")
-
-    def _build(self, steps: Iterator[None], jobs: list[SnapshotJob], child: Run) -> None:
-        job = jobs[0]
-        manager = self._saved[job.partition]  # the partition may have moved off this node
-        try:
-            child(lambda: next(steps))
-        except StopIteration as end:
-            self.snapshot_built(job, end.value)
-            digest = end.value.hex()
-
-            def recorded() -> None:
-                if manager.snapshot_index == job.index:
-                    self.member.consistency_check.durable(job.partition, job.index, digest)
-                self._build_next(jobs[1:], child)
-
-            manager.ended(True, recorded)
-        except (OSError, LogDamaged) as error:
-            if isinstance(error, (LogDamaged, FileNotFoundError)) and manager.needs(job):
-                raise
-            self.world.count("snapshots failed")
-            manager.ended(False, lambda: self._build_next(jobs[1:], child))
-        else:
-            delay = self.world.between(100, 5 * MILLISECOND)
-            self.later(delay, lambda: self._build(steps, jobs, child))

@@ -2,15 +2,13 @@
 
 import asyncio
 import errno
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.errors import CommandError
 from respkv.node.backup.service import BackupService
-from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
-from respkv.simulation.host import PORT_BASE
+from respkv.simulation.host import DIRECTORY, PORT_BASE
 from respkv.simulation.loop import VirtualLoop
-from respkv.simulation.machine import DIRECTORY, Machine
+from respkv.simulation.machine import Machine
 from respkv.simulation.machines import Machines, addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.wire import Wire
@@ -22,33 +20,6 @@ FIRST_CLIENT_PORT: Final = 40_000
 BETWEEN_FAULTS_MS: Final = (20, 900)
 FAULT_MS: Final = (10, 2000)
 SETTLING: Final = 30 * SECOND
-
-
-class NoSnapshots(SnapshotScheduler):
-    """A snapshot scheduler and a backup service for INFO; a simulated node takes its own snapshots."""
-
-    def __init__(self, machine: Any) -> None:
-        node = machine.node
-        node.backups = BackupService(
-            machine.config, machine.disk, DIRECTORY, machine, node.replicas
-        )
-        super().__init__(
-            machine.config,
-            machine,
-            list,
-            lambda _: None,
-            machine.disk,
-            "",
-            node.alarms,
-            node.backups,
-        )
-        self._machine = machine
-
-    def start(self, then: Callable[[bool], None] | None = None, cause: str = "") -> None:
-        """Refuse BGSAVE, and make SAVE fail."""
-        if then is None:
-            raise CommandError(b"ERR a simulated node does not take snapshots on request")
-        self._machine.call_soon(lambda: then(False))
 
 
 class ScenarioCluster(Machines[Machine]):
@@ -132,7 +103,7 @@ class ScenarioCluster(Machines[Machine]):
         """Set up the parts of a node that only client commands need."""
         super().node_joined(node)
         inside = node.node
-        inside.snapshots = NoSnapshots(node)
+        inside.backups = BackupService(node.config, node.disk, DIRECTORY, node, inside.replicas)
         inside.tracking.update_watching()
 
     def node_died(self, node: Machine, power_loss: bool) -> None:

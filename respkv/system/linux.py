@@ -36,6 +36,12 @@ class Linux(Posix):
     def datasync(self, fd: int) -> None:
         os.fdatasync(fd)
 
+    def is_cached(self, fd: int, size: int, offset: int) -> bool:
+        try:
+            return os.preadv(fd, [bytearray(size)], offset, os.RWF_NOWAIT) == size
+        except OSError as error:  # not every file system supports the flag
+            return not isinstance(error, BlockingIOError)
+
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
 

@@ -55,6 +55,10 @@ class System(ABC):
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 
+    def is_cached(self, fd: int, size: int, offset: int) -> bool:
+        """Return False if reading these bytes is known to wait for the device."""
+        return True
+
     def drop_page_cache(self, fd: int) -> None:
         """Drop a file's pages from the page cache; the system may ignore this."""
 

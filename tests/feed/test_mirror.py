@@ -18,12 +18,12 @@ def stored(keyspace):
     """Return every value and deadline. That a consumer was seen, without a delivery, is no change."""
     found = {}
     for db, database in enumerate(keyspace.databases):
-        for key, original in database.iter_items():
+        for key, original, deadline_ms in database.iter_items():
             value = original.copy() if isinstance(original, Stream) else original
             for group in value.groups.values() if isinstance(value, Stream) else ():
                 for consumer in group.consumers.values():
                     consumer.seen_ms = 0
-            found[db, key] = payload_of(neutral_of(value)), database.deadlines.get(key)
+            found[db, key] = payload_of(neutral_of(value)), deadline_ms
     return found
 
 
@@ -38,7 +38,7 @@ class MirroredKeyspace:
     def apply(self, argv, elapsed_ms=1):
         """Run a command, also on a second replica that keeps its values in the other form."""
         for database in self._unpacked.databases:
-            for key, value in list(database.iter_items()):
+            for key, value, _ in list(database.iter_items()):
                 if isinstance(value, Packed):
                     unpack(database, key, value)
         for keyspace in (self.keyspace, self._unpacked):

@@ -12,7 +12,8 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
     """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
     packed = unpacked = 0
     for database in keyspace.databases:
-        for key, value in database.iter_items():
+        for key in list(database.cache.by_key):
+            value = database.value_of(key)
             if not isinstance(value, Container):
                 continue
             if wants_packed():

@@ -3,10 +3,10 @@
 from random import Random
 
 import pytest
+from respkv.keyspace.key_index import IN_DICT
 
 from respkv.keyspace import expires
 from respkv.keyspace.expires import WINDOW_BITS
-from respkv.keyspace.key_index import IN_DICT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 

@@ -6,6 +6,8 @@ change.
 
 import sys
 
+from respkv.replica.snapshots.builder import SnapshotBuilder, load_latest
+
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
@@ -13,7 +15,6 @@ from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.wal import Wal
 from respkv.replica.apply.replay import apply_entry
-from respkv.replica.snapshots.builder import SnapshotBuilder, load_latest
 from respkv.steps import finish
 from respkv.wire.run import encode_command
 

@@ -9,6 +9,7 @@ from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.node_storage import NodeStorage
 from respkv.replica.recovery import recovering_replica
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, finish
@@ -48,13 +49,12 @@ class OneVoter:
         self.notifier = self
         self.now = 1_700_000_000_000
         self.disk = disk
+        self.storage = NodeStorage(disk, "data")
         self.wal = Wal.open(disk, "data", SEGMENT_BYTES)
         self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
         voters = [1, follower] if follower else [1]
         self.replica = finish(
-            recovering_replica(
-                disk, "data", self.wal, self.log_writer, self, self, 0, 1, voters, databases=1
-            )
+            recovering_replica(self.wal, self.log_writer, self, self, 0, 1, voters, databases=1)
         )
         self._turn_requested = False
         self.replica.raft.campaign()

@@ -3,6 +3,7 @@
     count u8, two bytes for the type, size u8 of each item, (score f64 of each item), the items
 
 Items are in the order of the type's dump, which differs only in its header and in 4-byte sizes.
+Record files store these bytes, so the layout is a disk format.
 """
 
 from io import BytesIO
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
-from respkv.keyspace.word_array import COMPILED  # compiled loops are faster than builtins
+from respkv.storage.word_array import COMPILED  # compiled loops are faster than builtins
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

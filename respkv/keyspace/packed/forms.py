@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from respkv.keyspace.packed.base import Packed
-from respkv.keyspace.packed.hash import load_hash, pack_hash
-from respkv.keyspace.packed.list import load_list, new_packed_list
-from respkv.keyspace.packed.set import load_set, pack_set
-from respkv.keyspace.packed.zset import load_zset, pack_zset
+from respkv.keyspace.packed.hash import PackedHash, load_hash, pack_hash
+from respkv.keyspace.packed.list import PackedList, load_list, new_packed_list
+from respkv.keyspace.packed.set import PackedSet, load_set, pack_set
+from respkv.keyspace.packed.zset import PackedZSet, load_zset, pack_zset
 from respkv.keyspace.type_table.table import LOADERS
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
@@ -15,6 +15,12 @@ from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container, Value
 from respkv.keyspace.types.zset import ZSet
 
+PACKED_FORMS: Final[dict[int, Callable[[bytes], Packed]]] = {
+    Hash.type_code: PackedHash,
+    List.type_code: PackedList,
+    Set.type_code: PackedSet,
+    ZSet.type_code: PackedZSet,
+}
 _PACKED_LOADERS: Final[dict[int, Callable[[bytes, int], Packed | None]]] = {
     Hash.type_code: load_hash,
     List.type_code: load_list,

@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import copy_bytes
-from respkv.keyspace.word_array import COMPILED
+from respkv.storage.word_array import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

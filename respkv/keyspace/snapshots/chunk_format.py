@@ -24,8 +24,9 @@ The last three are written only where needed, so other dumps keep their old form
 database follow the order of its keys; deadlines follow the order of their buckets.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from hashlib import blake2b
+from itertools import islice
 from struct import Struct, pack, unpack_from
 from typing import Final
 
@@ -128,21 +129,21 @@ def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
 
 
 def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
-    yield from key_chunks(db, database, database.iter_keys(), packer)
+    yield from key_chunks(db, database, 0, database.size(), packer)
     ordered = database.deadlines.in_order()
-    for start in range(0, len(ordered), CHUNK_DEADLINES):
-        yield _deadlines(db, ordered[start : start + CHUNK_DEADLINES], database)
+    while positions := list(islice(ordered, CHUNK_DEADLINES)):
+        yield _deadlines(db, positions, database)
 
 
 def key_chunks(
-    db: int, database: Database, wanted: Iterable[bytes], packer: Packer
+    db: int, database: Database, start: int, end: int, packer: Packer
 ) -> Iterator[bytes]:
-    """Return the chunks of the `wanted` keys and their values, without deadlines."""
+    """Return the chunks of the keys and values at some positions, without deadlines."""
     keys: list[bytes] = []
     values: list[bytes | bytearray] = []
     size = 0
-    for key in wanted:
-        value = database.value_of(key)
+    for position in range(start, end):
+        key, value = database.item_at(position)
         if not isinstance(value, Container) and not packer.is_long(value):
             keys.append(key)
             values.append(bytes(value) if isinstance(value, LongString) else value)
@@ -195,7 +196,8 @@ class Reader:
             _, db, count = _COUNTED.unpack_from(chunk)
             positions = unpack_from(f"<{count}I", chunk, _COUNTED.size)
             deadlines = unpack_from(f"<{count}Q", chunk, _COUNTED.size + 4 * count)
-            databases[db].deadlines.restore(positions, deadlines)
+            for position, deadline_ms in zip(positions, deadlines, strict=True):
+                databases[db].load_deadline(position, deadline_ms)
         elif kind == b"T":
             self._shared.append(chunk[1:])
         elif kind == b"L":
@@ -214,7 +216,8 @@ def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer
 def _read_strings(chunk: bytes, databases: list[Database], shared: list[bytes]) -> None:
     _, db, count = _COUNTED.unpack_from(chunk)
     parts = unpack_items(chunk, _COUNTED.size, 2 * count, shared)
-    databases[db].load_strings(parts[:count], parts[count:])
+    for at in range(count):
+        databases[db].load(parts[at], parts[count + at])
 
 
 def _deadlines(db: int, positions: list[int], database: Database) -> bytes:

@@ -57,6 +57,5 @@ class DumpDigest:
             self._digest.add(chunk)
             return
         database = self._keyspace.databases[db]
-        keys = database.copy_keys(first, first + count)
-        for hashed in key_chunks(db, database, keys, self._hashes):
+        for hashed in key_chunks(db, database, first, first + count, self._hashes):
             self._digest.add(hashed)

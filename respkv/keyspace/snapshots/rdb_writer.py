@@ -56,8 +56,7 @@ class RdbWriter:
         for db, database in enumerate(keyspace.databases):
             if database.size():
                 write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
-            for key, value in database.iter_items():
-                deadline_ms = database.deadlines.get(key)
+            for key, value, deadline_ms in database.iter_items():
                 if has_only_expired_fields(value, now_ms):
                     continue
                 if deadline_ms is not None:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 
 from respkv.errors import InvariantViolation
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cluster_wide.versioned import VersionedState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots import chunk_format
@@ -23,7 +24,7 @@ def state_digest(keyspace: Keyspace) -> bytes:
 
 def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     """Return the chunks that the digest covers; nothing may change the keyspace meanwhile."""
-    yield from _first_chunks(keyspace)
+    yield from first_chunks(keyspace)
     hashes = StringHasher()
     for db, database in enumerate(keyspace.databases):
         yield from chunk_format.digest_chunks(db, database, hashes)
@@ -35,35 +36,38 @@ def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
     Every node that knows the semantics of the last entry can load them.
     Nothing may change the keyspace while the iterator is in use.
     """
-    yield from _first_chunks(keyspace)
+    yield from first_chunks(keyspace)
     shared = SharedStrings() if keyspace.context.semantics >= SHARED_STRINGS_SEMANTICS else None
     for db, database in enumerate(keyspace.databases):
         yield from chunk_format.database_chunks(db, database, shared)
 
 
-def _first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
+def first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
+    """Return the header, and the chunks of the state outside the databases."""
     yield chunk_format.header(keyspace.now_ms, len(keyspace.databases), keyspace.counters)
     for section in SECTIONS:
         yield from section.dump(keyspace)
 
 
-def load_state(chunks: Iterable[bytes]) -> Keyspace:
+def load_state(chunks: Iterable[bytes], backing: Backing | None = None) -> Keyspace:
     """Rebuild a keyspace from exactly the chunks that `dump_state` returned.
 
     Raises:
         InvariantViolation: the chunks are not a snapshot, or their format is unknown.
     """
-    return finish(load_state_incrementally(chunks))
+    return finish(load_state_incrementally(chunks, backing))
 
 
-def load_state_incrementally(chunks: Iterable[bytes]) -> Steps[Keyspace]:
+def load_state_incrementally(
+    chunks: Iterable[bytes], backing: Backing | None = None
+) -> Steps[Keyspace]:
     """Like `load_state`, but incrementally: one chunk per step."""
     keyspace: Keyspace | None = None
     reader = chunk_format.Reader([])
     for chunk in chunks:
         if keyspace is None:
             now_ms, databases, counters = chunk_format.read_header(chunk)
-            keyspace = Keyspace(databases)
+            keyspace = Keyspace(databases, backing)
             keyspace.now_ms = keyspace.context.leader_ms = now_ms
             keyspace.counters = counters
             reader = chunk_format.Reader(keyspace.databases)

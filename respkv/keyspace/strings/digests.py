@@ -14,6 +14,7 @@ from respkv.keyspace.strings.packed import Packer, pack_items
 
 PLAIN_BYTES_MAX: Final = 512  # shorter strings enter the digest verbatim
 CACHED_BYTES_MIN: Final = 4 << 10  # hashes of longer strings are cached, as they may be shared
+KEPT_BYTES_MAX: Final = 64 << 20
 
 
 class StringHasher(Packer):
@@ -21,6 +22,9 @@ class StringHasher(Packer):
 
     def __init__(self) -> None:
         self._cache: dict[int, bytes] = {}  # by the string's id()
+        # A string that was read from a record must be kept, or its id() could be reused.
+        self._kept: list[bytes | bytearray] = []
+        self._kept_bytes = 0
         self._blocks: dict[int, list[bytes]] = {}  # hashes for the base of each long string
 
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:
@@ -57,7 +61,11 @@ class StringHasher(Packer):
         cached = self._cache.get(id(value))
         if cached is None:
             cached = _joined(self._of_blocks(value)) if size > LONG_BYTES else _hash(value)
+            if self._kept_bytes > KEPT_BYTES_MAX:
+                self._cache, self._kept, self._kept_bytes = {}, [], 0
             self._cache[id(value)] = cached
+            self._kept.append(value)
+            self._kept_bytes += min(size, KEPT_BYTES_MAX // 16)  # longer ones are in memory anyway
         return cached
 
     def _of_long(self, value: LongString) -> bytes:

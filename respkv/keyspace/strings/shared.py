@@ -28,6 +28,7 @@ class SharedStrings(Packer):
 
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}  # by the string's id()
+        self._numbered: list[bytes | bytearray] = []  # kept, or their id() could be reused
         self._new: list[bytes | bytearray] = []
 
     def pop_new(self) -> list[bytes | bytearray]:
@@ -41,6 +42,7 @@ class SharedStrings(Packer):
         if number < 0:
             number = self._numbers[id(value)] = len(self._numbers)
             self._new.append(value)
+            self._numbered.append(value)
         return number
 
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:

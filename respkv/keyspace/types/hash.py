@@ -132,6 +132,12 @@ class Hash(Container):
             return b"hashtable"  # as in Valkey
         return hash_encoding(self.peak_entries, self.peak_item_bytes, limits)
 
+    def high_water_marks(self) -> tuple[int, int]:
+        return self.peak_entries, self.peak_item_bytes
+
+    def set_high_water_marks(self, elements: int, element_bytes: int) -> None:
+        self.peak_entries, self.peak_item_bytes = elements, element_bytes
+
     def memory_bytes(self) -> int:
         size = HASH_BYTES + self.payload_bytes + self.fields.overhead_bytes()
         size += strings_overhead(self.values, are_distinct=False)

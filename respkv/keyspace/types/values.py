@@ -24,13 +24,12 @@ class Container:
     deletes it (streams excepted).
     """
 
-    __slots__ = ("counted_bytes", "heat")
+    __slots__ = ("heat",)
 
     type_code: ClassVar[int] = -1
     type_name: ClassVar[str] = ""
 
     def __init__(self) -> None:
-        self.counted_bytes: int = 0  # the part of `memory_bytes()` that the database has counted
         self.heat: int = 0  # recent uses, which decide the form: see `keyspace/packing.py`
 
     def __len__(self) -> int:
@@ -52,6 +51,13 @@ class Container:
     def encoding(self, limits: Limits) -> bytes:
         """Return the name that OBJECT ENCODING reports."""
         raise NotImplementedError
+
+    def high_water_marks(self) -> tuple[int, int]:
+        """Return the most elements and the longest one so far, if `encoding` needs more than a dump."""
+        return 0, 0
+
+    def set_high_water_marks(self, elements: int, element_bytes: int) -> None:
+        """Give a loaded value its `high_water_marks`."""
 
     def memory_bytes(self) -> int:
         """Return the estimated memory, without traversing the elements."""

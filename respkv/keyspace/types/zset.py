@@ -154,6 +154,12 @@ class ZSet(Container):
     def encoding(self, limits: Limits) -> bytes:
         return zset_encoding(self.peak_entries, self.peak_member_bytes, limits)
 
+    def high_water_marks(self) -> tuple[int, int]:
+        return self.peak_entries, self.peak_member_bytes
+
+    def set_high_water_marks(self, elements: int, element_bytes: int) -> None:
+        self.peak_entries, self.peak_member_bytes = elements, element_bytes
+
     def memory_bytes(self) -> int:
         entries = self.members.overhead_bytes() + ENTRY_BYTES * len(self.members.items)
         return ZSET_BYTES + self.payload_bytes + entries

@@ -35,7 +35,6 @@ from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
-from respkv.log.snapshot import remove_strays
 from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.session import Session
@@ -133,9 +132,7 @@ class ClusterCoordinator:
 
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
-        self.partitions = Partitions(
-            self.node, view, self.membership.starts, self._fs, self._directory, self._adopt
-        )
+        self.partitions = Partitions(self.node, view, self.membership.starts, self._adopt)
 
     # --- starting ----------------------------------------------------------------------------
 
@@ -213,6 +210,9 @@ class ClusterCoordinator:
         self.consistency_check = ConsistencyChecker(
             own_number, partitions.groups, partitions.snapshot_managers, self._announce
         )
+        storage = self.node.runtime.storage
+        storage.on_digest_begun = self.consistency_check.begun
+        storage.on_digest = self.consistency_check.durable
         self.rebalancer = Rebalancer(
             partitions, self.node.runtime, self.membership, self._first_voters
         )
@@ -432,7 +432,7 @@ class ClusterCoordinator:
     def recover(self) -> Steps[None]:
         """Open this node's replicas, loading one snapshot chunk per step."""
         recovered = self.node.runtime.wal.recovered
-        remove_strays(self._fs, self._directory, recovered)
+        self.node.runtime.storage.remove_strays(recovered)
         for partition, placement in self.topology.placements.items():
             if placement.holds(self.view.own_number) or partition in recovered:
                 yield from self.rebalancer.recover(partition)

@@ -176,9 +176,9 @@ def _digest(session: Connection, argv: Argv) -> Reply:
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         return [
-            (key, value, database.deadlines.get(key) is not None)
+            (key, value, deadline_ms is not None)
             for database in [keyspace.databases[db] for keyspace in keyspaces]
-            for key, value in database.iter_items()
+            for key, value, deadline_ms in database.iter_items()
         ]
 
     return shown(dataset_digest(session.node.config["databases"], keys_of))
@@ -190,8 +190,8 @@ def _digest_value(session: Connection, argv: Argv) -> Reply:
         found = _find(session, key)
         digest = EMPTY
         if found is not None:
-            deadlines = found[0].databases[session.db].deadlines
-            digest = value_digest(found[1], deadlines.get(key) is not None)
+            database = found[0].databases[session.db]
+            digest = value_digest(found[1], database.deadline(key) is not None)
         replies.append(shown(digest))
     return replies
 

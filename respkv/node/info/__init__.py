@@ -97,7 +97,7 @@ def _persistence(node: Node) -> Fields:
         "loading": int(node.loading),
         "async_loading": 0,
         "rdb_changes_since_last_save": _applied(node)
-        - sum([manager.snapshot_index for manager in node.snapshot_managers()]),
+        - sum([manager.saved.durable_index for manager in node.snapshot_managers()]),
         "rdb_bgsave_in_progress": int(snapshots.running),
         "rdb_last_save_time": int(snapshots.last_time),
         "rdb_last_bgsave_status": "ok" if snapshots.last_ok else "err",
@@ -307,7 +307,9 @@ def _respkv(node: Node) -> Fields:
         "transfers": sum([replica.raft.transfers for replica in replicas]),
         "commit_index": sum([replica.raft.commit_index for replica in replicas]),
         "applied_index": _applied(node),
-        "snapshot_index": sum([manager.snapshot_index for manager in node.snapshot_managers()]),
+        "snapshot_index": sum(
+            [manager.saved.durable_index for manager in node.snapshot_managers()]
+        ),
         "syncs": node.runtime.syncs,
         "sync_seconds": f"{node.runtime.sync_seconds:.6f}",
         "writes_waited": waits["write"].calls,

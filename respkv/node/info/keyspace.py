@@ -50,6 +50,6 @@ def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
                 continue
             positions = range(0, db.size(), db.size() // wanted + 1)
             found = [each for each in map(deadlines.at, positions) if each >= 0]
-            found = found or [deadlines.get(key) or 0 for key in deadlines.earliest(wanted)]
+            found = found or list(map(deadlines.at, deadlines.earliest(wanted)))
             ttls_ms = [keyspace.to_unix_ms(each) - now_ms for each in found]
             yield number, deadlines.count, ttls_ms or [0]

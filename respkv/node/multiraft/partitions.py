@@ -18,7 +18,6 @@ from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS
-from respkv.log.files import FileSystem
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.wait_aof import FSYNC
 from respkv.node.cluster_service import Follower
@@ -63,8 +62,6 @@ class Partitions:
         node: Node,
         view: ClusterView,
         starts: int,
-        fs: FileSystem,
-        directory: str,
         adopt: Callable[[Replica], None],
     ) -> None:
         """`starts` is this node's start count. `adopt` is called with each opened replica."""
@@ -96,8 +93,6 @@ class Partitions:
         self._pace = RateLimiter()
         self._node = node
         self._runtime = node.runtime
-        self._fs = fs
-        self._directory = directory
         self._adopt = adopt
         self._ticks = 0
 
@@ -111,7 +106,7 @@ class Partitions:
         """
         config, runtime = self._node.config, self._runtime
         replica = yield from recovering_replica(
-            self._fs, self._directory, runtime.wal, runtime.log_writer, runtime,
+            runtime.wal, runtime.log_writer, runtime,
             PartitionPeers(self, partition), partition=partition, node_id=self.view.own_number,
             voters=voters if deleted is None else [], databases=config["databases"],
         )  # fmt: skip
@@ -126,9 +121,7 @@ class Partitions:
         if partition != METADATA:
             self.replicas[partition] = replica
         self.pairs.add(partition, replica.raft)
-        self.snapshot_managers[partition] = SnapshotManager(
-            replica, runtime.wal, runtime.log_writer, runtime, self._fs, self._directory
-        )
+        self.snapshot_managers[partition] = SnapshotManager(replica)
         self.snapshot_managers[partition].rate_limiter = self._pace
 
     def adopt_standalone(self, replica: Replica, manager: SnapshotManager) -> None:

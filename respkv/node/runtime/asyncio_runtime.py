@@ -5,7 +5,8 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from respkv.clock import SeededRng
 from respkv.errors import LogFailed
@@ -16,7 +17,7 @@ from respkv.node.runtime.fsync import Syncer
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Runtime
-from respkv.steps import Steps
+from respkv.steps import Steps, failure_of
 from respkv.system import system
 
 SLICE_SECONDS: Final = 0.005  # time per turn for incremental work
@@ -55,6 +56,7 @@ class NodeRuntime(Runtime):
         self._steps: deque[Steps[None]] = deque()
         self._turn_requested = False
         self._in_turn = False
+        self.blocking_calls = 0  # that threads are running
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
         self._quick_syncs = 0  # score of recent syncs: +1 for a fast one, -8 for a slow one
@@ -158,6 +160,22 @@ class NodeRuntime(Runtime):
             return
         if self._steps:
             self._call_soon(self._run_slice)
+
+    def run_blocking(
+        self, call: Callable[[], None], then: Callable[[OSError | None], None]
+    ) -> None:
+        """Run a call on a thread, and pass its error to `then` on the event loop."""
+        self.blocking_calls += 1
+        future = self._loop.run_in_executor(None, failure_of, call)
+        future.add_done_callback(partial(self._blocking_ended, then))
+
+    def _blocking_ended(self, then: Callable[[OSError | None], None], future: Any) -> None:
+        self.blocking_calls -= 1
+        try:
+            if not self._closed:
+                then(future.result())
+        except BaseException as error:
+            self.fail(error)
 
     def replies_ready(self, client: Client) -> None:
         """Send the client's replies when the turn ends."""

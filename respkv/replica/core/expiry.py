@@ -41,8 +41,8 @@ class Expirer:
             if database.size() and database.may_have_expired(now_ms):
                 has_fields |= database.expiring_hashes().earliest_ms() < now_ms
                 if not has_past_window:
-                    keys = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))
-                    named += [(db, key) for key in keys]
+                    positions = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))
+                    named += [(db, database.key_at(at)) for at in positions]
         needs_sweep = has_past_window or has_fields or keyspace.requests.has_expired(now_ms)
         if needs_sweep:
             replica.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)

@@ -1,9 +1,9 @@
 """Consistency check: detects diverged replicas by comparing the digests of their snapshots.
 
-Digests are comparable only for snapshots of the same entry, so a follower takes its snapshot at the
-leader's index if that frees about as much of the log. A replica that differs from a majority of the
-voters is marked as diverged, and serves nothing until it has installed the leader's snapshot. If
-digests differ and there is no majority yet, all replicas take another snapshot immediately.
+Digests are comparable only for the same entry, so followers take a checkpoint at the index that the
+leader announces. A replica that differs from a majority of the voters is marked as diverged, and
+serves nothing until it has installed the leader's snapshot. If digests differ and there is no
+majority yet, the leader starts another comparison immediately.
 """
 
 import logging
@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.manager import SnapshotJob, SnapshotManager
+from respkv.replica.snapshots.manager import SnapshotManager
 
 logger = logging.getLogger("respkv")
 
@@ -49,10 +49,9 @@ class ConsistencyChecker:
         }
         return {str(at): [one.begun, one.index, one.digest] for at, one in own.items() if one}
 
-    def begun(self, jobs: list[SnapshotJob]) -> None:
-        """Record and announce that this node has started building snapshots."""
-        for job in jobs:
-            self._report_of(job.partition, self._own_number).begun = job.index
+    def begun(self, partition: int, index: int) -> None:
+        """Announce that this node takes a digest at the entry that it has just applied."""
+        self._report_of(partition, self._own_number).begun = index
         self._broadcast()
 
     def durable(self, partition: int, index: int, digest: str) -> None:
@@ -74,7 +73,7 @@ class ConsistencyChecker:
             known = reports.get(number, SnapshotReport())
             reports[number] = SnapshotReport(int(begun), int(index), str(digest))
             if begun != known.begun and self._replicas[at].raft.leader_id == number:
-                self._managers[at].leader_begun = int(begun)
+                self._managers[at].checkpointer.follow(int(begun))
             if index != known.index:
                 self._compare(at)
 
@@ -102,7 +101,7 @@ class ConsistencyChecker:
                 ", ".join(map(str, sorted(digest_of))),
                 newest,
             )
-            self._managers[partition].is_wanted = True
+            self._managers[partition].checkpointer.request_digest()
         elif digest_of.get(self._own_number, majority_digest) != majority_digest:
             logger.error(
                 "partition %d: this node's state at entry %d differs from that of most voters; "

@@ -1,23 +1,21 @@
-"""Schedules a partition's snapshots, compacts the log, and sends and installs snapshots."""
+"""Sends and installs a partition's snapshots, and owns the rest of its work on saved states."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from functools import partial
+from typing import Final
 
 from respkv.consensus.configuration import decode_configuration
 from respkv.consensus.raft import LEADER
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.snapshots.state import load_state_incrementally
-from respkv.log.files import FileSystem
 from respkv.log.snapshot import (
     SnapshotFile,
+    SnapshotName,
     SnapshotReceiver,
-    newest_bytes,
     read_snapshot,
     remove_all,
-    remove_older,
-    remove_unfinished,
-    snapshots,
+    snapshot_name,
 )
-from respkv.log.wal import Wal
-from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
     RateLimiter,
@@ -26,254 +24,88 @@ from respkv.replica.protocol.snapshot_transfer import (
     SnapshotSender,
 )
 from respkv.replica.replica import Replica
-from respkv.replica.runtime import Runtime
-from respkv.replica.snapshots import live
-from respkv.replica.snapshots.builder import load_latest
-from respkv.replica.snapshots.closed_log import INDEX_BYTES_PER_ENTRY
-from respkv.steps import Steps
+from respkv.replica.snapshots.checkpointer import Checkpointer
+from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.reclaimer import Reclaimer
+from respkv.replica.snapshots.saved_states import SavedStates, loading_state
+from respkv.steps import Work
 
-
-class SnapshotJob:
-    """The arguments for one run of `SnapshotBuilder.build`."""
-
-    def __init__(self, partition: int, index: int, term: int, segments: list[str]) -> None:
-        self.partition = partition
-        self.index = index
-        self.term = term
-        self.segments = segments
-
-
-def due_snapshots(
-    managers: Iterable["SnapshotManager"], wal: Wal, log_bytes_between: int, oldest_only: bool
-) -> list["SnapshotManager"]:
-    """Return the managers whose partitions are due for a snapshot.
-
-    When the log is large enough or disk space is low, every partition with new entries is due; with
-    `oldest_only`, only those that pin the oldest segment. A requested snapshot is due regardless.
-    """
-    is_long = wal.bytes_held() >= log_bytes_between or wal.is_low_on_space()
-    due = [
-        manager
-        for manager in managers
-        if (is_long or manager.is_wanted) and manager.has_new_entries()
-    ]
-    if due and oldest_only:
-        pinning = wal.pinning()
-        return [manager for manager in due if manager.is_wanted or manager.partition in pinning]
-    return due
-
-
-def begin_snapshots(
-    managers: "list[SnapshotManager]",
-    wal: Wal,
-    log_writer: LogWriter,
-    start: Callable[[list[SnapshotJob] | None], None],
-) -> None:
-    """Close the current segment, then call `start` with a job per partition with new entries.
-
-    `start` receives None if there is no disk space for another segment, and so none for snapshots.
-    """
-
-    def close_segment() -> None:
-        due = [manager for manager in managers if manager.has_new_entries()]
-        if due and not wal.roll():
-            start(None)
-            return
-        segments = wal.closed_segments()
-        start([manager.start(segments) for manager in due])
-
-    log_writer.call_when_written(close_segment)
+EXPORT_RETRY_MS: Final = 5_000
 
 
 class SnapshotManager:
-    """Manages one replica's snapshots; the node runs the build jobs that it returns."""
+    """Manages the saved states of one replica, which has not applied anything yet."""
 
-    def __init__(
-        self,
-        replica: Replica,
-        wal: Wal,
-        log_writer: LogWriter,
-        runtime: Runtime,
-        fs: FileSystem,
-        directory: str,
-    ) -> None:
+    def __init__(self, replica: Replica) -> None:
         self.partition = replica.partition
         self.installed = 0  # snapshots installed from a leader
-        self.job: SnapshotJob | None = None  # the build in progress
-        self._replica = replica
-        self._wal = wal
-        self._log_writer = log_writer
-        self._runtime = runtime
-        self._fs = fs
-        self._directory = directory
         self.transfers = 0  # snapshots that this replica has begun to send
+        self.rate_limiter = RateLimiter()  # shared by the node's partitions; only for learners
+        base = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
+        self.saved = SavedStates(replica.runtime, replica.store.file_set, SnapshotName(base))
+        self.checkpointer = Checkpointer(replica, self.saved)
+        self.reclaimer = Reclaimer(replica, self.saved, self.checkpointer)
+        self._replica = replica
+        self._fs = replica.store.volume.fs
+        self._directory = replica.store.volume.directory
+        self._waiting_peers: dict[int, None] = {}  # for a snapshot file
+        self._is_exporting = False
+        self._export_after_ms = 0
         self._senders: dict[int, SnapshotSender] = {}
         self._receiver: SnapshotReceiver | None = None
-        self._is_installing = False
-        self._is_rebuilding = False
-        self.snapshot_index = replica.raft.log.base_index
-        # Includes a snapshot record that is not durable yet
-        self._log_begins_after = self.snapshot_index
-        self._saved_bytes = self.data_bytes()  # when the last snapshot was loaded or recorded
-        self._file_bytes: int | None = None  # of the last snapshot; read when first needed
-        # Snapshot as soon as possible, for a follower or the consistency check
-        self.is_wanted = False
-        self.leader_begun = 0  # index of the leader's newest snapshot
-        self.rate_limiter = (
-            RateLimiter()
-        )  # shared by the node's partitions; limits transfers to learners
-        self._is_closed = False
-        # Called when a build ends after `close`
-        self._when_built: Callable[[], None] = lambda: None
+        self._loading = Job(replica.runtime)  # of a keyspace that will replace the replica's
 
     def close(self, then: Callable[[], None]) -> None:
-        """Stop when the replica leaves this node; call `then` once no build is in progress.
-
-        Until then, the builder may still read the log and the last snapshot.
-        """
-        self._is_closed = True
+        """Stop when the replica leaves this node; call `then` once nothing uses its files."""
+        self.saved.is_closed = True
         for sender in self._senders.values():
             sender.source.close()
         if self._receiver is not None:
             self._receiver.abandon()
-        if self.job is None:
-            then()
-        else:
-            self._when_built = then
+        self.checkpointer.tick()
+        self._when_idle(then)
+
+    def _when_idle(self, then: Callable[[], None]) -> None:
+        jobs = self.checkpointer.job, self.saved.job, self.reclaimer.compaction, self._loading
+        for job in jobs:
+            if job.is_running:
+                job.when_ended.append(lambda: self._when_idle(then))
+                job.wake()
+                return
+        then()
 
     def remove_all(self) -> None:
-        """Remove the snapshots of a partition that has left this node."""
+        """Remove the files of a partition that has left this node."""
+        file_set = self.saved.file_set
+        self._replica.keyspace.backing.close()
+        for manifest in file_set.manifests():
+            file_set.remove_manifest(manifest)
         remove_all(self._fs, self._directory, self.partition)
+        self.reclaimer.delete_obsolete()
 
-    # --- building ----------------------------------------------------------------------------
+    def live_bytes(self) -> int:
+        """Return the size of the partition's data on disk."""
+        records = sum([table.live_bytes for table in self._replica.keyspace.tables()])
+        return records + sum(self._replica.store.attachments.values())
 
-    def has_new_entries(self) -> bool:
-        """Return whether a new snapshot can start now and would cover more than the last one."""
-        applied = self._replica.applied_index
-        # The builder finds VOID entries in the log, so the snapshot must include all of them.
-        voids_applied = all([by <= applied for by in self._replica.raft.voids.values()])
-        is_consistent = not self._replica.is_diverged
-        return (
-            self.job is None and applied > self.snapshot_index and voids_applied and is_consistent
-        )
+    def _load(self, state: SnapshotName, loading: Callable[[Backing], Work[None]]) -> None:
+        """Run work that reads a saved state, and may give the replica a new keyspace."""
+        backing = self._replica.keyspace.backing.another()
+        self.saved.pinned.append(state.index)
 
-    def start(self, segments: list[str]) -> SnapshotJob:
-        """Return the job for a snapshot at the applied index, built from these closed segments.
+        def ended() -> None:
+            if self._replica.keyspace.backing is not backing:
+                backing.close()
+            self.saved.unpin(state.index)
 
-        If the index of the leader's snapshot frees about as much of the log, use that index
-        instead, so that the two digests can be compared.
-        """
-        replica, index = self._replica, self.leader_begun
-        if not self._frees_enough_log(index):
-            index = replica.applied_index
-        self.is_wanted = False
-        self.leader_begun = 0
-        term = (
-            replica.applied_term if index == replica.applied_index else replica.raft.term_at(index)
-        )
-        self.job = SnapshotJob(replica.partition, index, term, segments)
-        if segments:
-            self._wal.hold_segments(self.partition)
-        return self.job
+        self._loading.start(loading(backing), lambda: not self.saved.is_closed, ended)
 
-    def data_bytes(self) -> int:
-        """Return the estimated memory use of the partition's keys."""
-        return self._replica.keyspace.used_bytes()
-
-    def copy_bytes(self) -> int:
-        """Estimate the builder's peak memory: the larger of the previous and current data."""
-        return max(self.data_bytes(), self._saved_bytes)
-
-    def index_bytes(self) -> int:
-        """Estimate the builder's memory for the locations of the partition's entries."""
-        return INDEX_BYTES_PER_ENTRY * max(0, self._replica.applied_index - self.snapshot_index)
-
-    def file_bytes(self) -> int:
-        """Return the size of the last snapshot, 0 if there is none."""
-        if self._file_bytes is None:
-            self._file_bytes = newest_bytes(self._fs, self._directory, self.partition)
-        return self._file_bytes
-
-    def writing_live(self) -> Steps[bool]:
-        """Write the snapshot from the live keyspace; return whether its file is durable.
-
-        A step that yields 0 only waits. The replica applies nothing until `ended` is called.
-
-        Raises:
-            OSError: the file cannot be written.
-        """
+    def _rebuilding(self, state: SnapshotName, backing: Backing) -> Work[None]:
+        """Reopen the last saved state, after a speculatively executed batch failed to commit."""
         replica = self._replica
-        is_ready = yield from live.pausing(replica)
-        if not is_ready or self._is_closed or not self.has_new_entries():
-            return False
-        self.leader_begun = 0
-        self.start([])
-        return (yield from live.writing(replica, self._fs, self._directory))
-
-    def _frees_enough_log(self, index: int) -> bool:
-        """Return whether a snapshot at an earlier entry frees about as much of the log."""
-        replica = self._replica
-        return (
-            (self.snapshot_index + replica.applied_index) // 2 <= index <= replica.applied_index
-            and index > max(self.snapshot_index, replica.raft.log.base_index)
-            and all([by <= index for by in replica.raft.voids.values()])
-        )
-
-    def needs(self, job: SnapshotJob) -> bool:
-        """Return whether a build is still useful: a leader's snapshot may have superseded it."""
-        return not self._is_closed and job.index > self.snapshot_index
-
-    def ended(self, ok: bool, then: Callable[[], None]) -> None:
-        """Finish the current job; on success, record it in the WAL before calling `then`."""
-        job, self.job = self.job, None
-        self._wal.release_segments(self.partition)
-        if self._replica.wants_pause and not self._is_closed:
-            live.resume(self._replica, self._log_writer)
-        if self._is_closed:
-            self._when_built()
-        elif job is not None and not ok:
-            remove_unfinished(self._fs, self._directory, job.partition, job.index, job.term)
-        if job is None or not (ok and self.needs(job)) or self._replica.is_diverged:
-            then()
-            return
-        if self._replica.applied_index < job.index:  # a rebuild still reads the entries before it
-            then()
-            return
-        self._log_begins_after = job.index
-
-        def covered() -> None:
-            self._covered(job.index)
-            then()
-
-        self._log_writer.add_snapshot(job.partition, job.index, job.term, covered)
-
-    def _covered(self, index: int) -> None:
-        """Compact the log, now that the WAL durably records a snapshot up to `index`."""
-        if index <= self.snapshot_index or self._is_closed:
-            return
-        self.snapshot_index = index
-        self._saved_bytes = self.data_bytes()
-        self._file_bytes = None
-        self._wal.recycle()
-        self._replica.snapshot_index = index
-        self._log_writer.touch(self._replica)  # lets the replica compact its in-memory log
-        if not self._senders:
-            remove_older(self._fs, self._directory, self._replica.partition, index)
-
-    def _rebuilding(self) -> Steps[None]:
-        """Rebuild the keyspace after a speculatively executed batch failed to commit."""
-        replica = self._replica
-        keyspace, index, term = yield from load_latest(
-            self._fs,
-            self._directory,
-            replica.partition,
-            replica.applied_index,
-            len(replica.keyspace.databases),
-        )
-        self._is_rebuilding = False
-        # If a newer snapshot has replaced the entries after this one, the next tick loads that.
-        if not self._is_closed and index >= self._log_begins_after:
-            replica.state_rebuilt(keyspace, index, term)
+        keyspace = yield from loading_state(backing, state, len(replica.keyspace.databases))
+        if not replica.is_diverged:
+            replica.state_rebuilt(keyspace, state.index, state.term)
 
     # --- sending -----------------------------------------------------------------------------
 
@@ -287,17 +119,20 @@ class SnapshotManager:
         """Advance one tick: start any needed rebuild or transfer, and resend lost chunks."""
         raft = self._replica.raft
         replica = self._replica
-        if replica.lost_state and not self._is_rebuilding and not replica.is_diverged:
-            self._is_rebuilding = True
-            self._runtime.run_steps(self._rebuilding())
+        self.checkpointer.tick()
+        self.reclaimer.tick()
+        if replica.lost_state and not (
+            replica.is_diverged or self._loading.is_running or self.checkpointer.job.is_running
+        ):
+            self._load(self.saved.base, partial(self._rebuilding, self.saved.base))
         for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
-            if self.snapshot_index >= index and peer not in self._senders:
-                self._start_sending(peer)
-            elif self._replica.applied_index >= index > self.snapshot_index:
-                self.is_wanted = True
-        for peer in self._replica.pop_snapshot_peers():
-            if peer not in self._senders:
-                self._start_sending(peer)
+            if self.saved.base.index >= index:
+                self._waiting_peers[peer] = None
+            elif replica.applied_index >= index:
+                self.checkpointer.is_wanted = True
+        self._waiting_peers.update(dict.fromkeys(replica.pop_snapshot_peers()))
+        if self._waiting_peers:
+            self._serve_waiting_peers()
         for peer, sender in list(self._senders.items()):
             # Check the role, not `serving`: a new leader may need this follower before it can
             # serve.
@@ -308,14 +143,31 @@ class SnapshotManager:
             elif sender.tick():
                 self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
 
-    def _start_sending(self, peer: int) -> None:
+    def _serve_waiting_peers(self) -> None:
+        """Start transfers. A snapshot file is written only once a follower that needs it responds."""
+        raft, state = self._replica.raft, self.saved.base
+        for peer in list(self._waiting_peers):
+            if raft.role != LEADER or not raft.is_member(peer) or peer in self._senders:
+                del self._waiting_peers[peer]
+            elif state.index < raft.log.base_index:
+                self.checkpointer.is_wanted = True  # a sole voter discards applied entries
+            elif peer in raft.silent_peers() or self._is_exporting:
+                continue
+            elif self.saved.has_snapshot(state):
+                del self._waiting_peers[peer]
+                self._start_sending(peer, state)
+            elif self._replica.runtime.monotonic_ms() >= self._export_after_ms:
+                self._is_exporting = True
+                self.saved.with_snapshot(state, self._exported)
+
+    def _exported(self, ok: bool) -> None:
+        self._is_exporting = False
+        if not ok:
+            self._export_after_ms = self._replica.runtime.monotonic_ms() + EXPORT_RETRY_MS
+
+    def _start_sending(self, peer: int, state: SnapshotName) -> None:
         raft = self._replica.raft
-        found = snapshots(self._fs, self._directory, self._replica.partition)
-        if not found or found[-1].index < raft.log.base_index:
-            self.is_wanted = True  # a sole voter discards entries that no snapshot covers
-            raft.snapshot_sent(peer, 0, False)
-            return
-        source = SnapshotFile(self._fs, self._directory, found[-1])
+        source = SnapshotFile(self._fs, self._directory, state)
         configuration = raft.configuration_at(source.index).encode()
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
@@ -326,7 +178,7 @@ class SnapshotManager:
         sender = self._senders.pop(peer)
         sender.source.close()
         self._replica.raft.snapshot_sent(peer, sender.source.index, ok)
-        self._log_writer.touch(self._replica)
+        self._replica.log_writer.touch(self._replica)
 
     def handle_ack(self, ack: SnapshotAck) -> None:
         """Handle a follower's acknowledgement: finish the transfer, or send the next chunk."""
@@ -357,7 +209,8 @@ class SnapshotManager:
         if chunk.index <= replica.last_valid_index:
             self._acknowledge(chunk, chunk.size, done=True)
             return
-        if self._is_installing:
+        is_saving_it = chunk.index <= replica.applied_index and self.checkpointer.job.is_running
+        if self._loading.is_running or is_saving_it or chunk.index in self.saved.pinned:
             return  # the leader sends the chunk again later
         receiver = self._receiver
         if receiver is None or (receiver.index, receiver.term) != (chunk.index, chunk.log_term):
@@ -373,18 +226,20 @@ class SnapshotManager:
             return
         receiver.finish()
         self._receiver = None
-        self._is_installing = True
-        self._runtime.run_steps(self._installing(chunk, receiver.name))
+        state = SnapshotName(receiver.name)
+        if self.saved.has_checkpoint(state):  # it has diverged, and would be opened instead
+            self.saved.file_set.remove_manifest(state.checkpoint)
+            self._fs.sync_directory(self._directory)
+        self.saved.snapshot_used_ms = replica.runtime.monotonic_ms()
+        self._load(state, partial(self._installing, chunk, state))
 
-    def _installing(self, chunk: SnapshotChunk, name: str) -> Steps[None]:
+    def _installing(
+        self, chunk: SnapshotChunk, state: SnapshotName, backing: Backing
+    ) -> Work[None]:
         """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
-        keyspace = yield from load_state_incrementally(
-            read_snapshot(self._fs, self._directory, name)
-        )
-        self._is_installing = False
-        if self._is_closed:
-            return
+        chunks = read_snapshot(self._fs, self._directory, state.name)
+        keyspace = yield from load_state_incrementally(chunks, backing)
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
         # A halted replica needs only the state: its log already reaches the snapshot's index.
         if replica.raft.role == LEADER or not (
@@ -397,16 +252,12 @@ class SnapshotManager:
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
-        self._log_begins_after = max(self._log_begins_after, chunk.index)
 
         def durable() -> None:
             replica.snapshot_recorded()
-            self._covered(chunk.index)
             self._acknowledge(chunk, chunk.size, done=True)
 
-        self._log_writer.add_snapshot(
-            replica.partition, chunk.index, chunk.log_term, durable, chunk.configuration
-        )
+        self.checkpointer.record(state, chunk.configuration, durable)
 
     def _acknowledge(self, chunk: SnapshotChunk, offset: int, done: bool) -> None:
         raft = self._replica.raft

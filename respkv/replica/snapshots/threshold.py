@@ -1,4 +1,4 @@
-"""The size of the log at which snapshots are due under `snapshot-log-bytes auto`."""
+"""The sizes of the log at which work is due under `snapshot-log-bytes auto`."""
 
 from typing import Final
 
@@ -6,20 +6,28 @@ from respkv.config.parsers import AutoSize
 from respkv.log.wal import Wal
 
 AUTO_BYTES_MIN: Final = AutoSize().minimum
-# A snapshot loads and writes all data, which costs about as much as replaying a log of its size.
-LOG_PER_SNAPSHOT_BYTE: Final = 4
+CHECKPOINT_BYTES_MIN: Final = 32 << 20  # a restart replays this much in about a second
+# Reading or writing some data costs about as much as applying a log of its size.
+LOG_PER_DATA_BYTE: Final = 4
+LOG_PER_REWRITTEN_BYTE: Final = 32  # up to `AUTO_BYTES_MIN`
 
 
-def auto_log_bytes(snapshot_bytes: int, wal: Wal, log_bytes_max: int) -> int:
-    """Return the threshold for a node whose current snapshots take `snapshot_bytes`.
+def auto_log_bytes(data_bytes: int, wal: Wal, log_bytes_max: int) -> int:
+    """Return how much log is worth a pass over `data_bytes`, as for a snapshot or a transfer.
 
     A threshold above the minimum must not make writes wait or snapshots fail:
-    - Writes are throttled at half of `log_bytes_max`, and continue while a snapshot is built.
-    - The new snapshots are written beside the old ones. The rest of the disk space is divided
-      equally among the log, the data that it adds to the snapshots, the writes that arrive
-      meanwhile, and the copy of the log for a backup that is behind.
+    - Writes are throttled at half of `log_bytes_max`, and continue during the pass.
+    - New files are written beside the old ones. The rest of the disk space is divided equally among
+      the log, the data that it adds, the writes that arrive meanwhile, and the copy of the log for
+      a backup that is behind.
     """
-    wanted = min(LOG_PER_SNAPSHOT_BYTE * snapshot_bytes, log_bytes_max // 4)
+    wanted = min(LOG_PER_DATA_BYTE * data_bytes, log_bytes_max // 4)
     if wanted > AUTO_BYTES_MIN:
-        wanted = min(wanted, (wal.bytes_held() + wal.bytes_left() - snapshot_bytes) // 4)
+        wanted = min(wanted, (wal.bytes_held() + wal.bytes_left() - data_bytes) // 4)
     return max(wanted, AUTO_BYTES_MIN)
+
+
+def checkpoint_log_bytes(rewritten_bytes: int, wal: Wal, log_bytes_max: int) -> int:
+    """Return the threshold for checkpoints, of which the last wrote these bytes of collections."""
+    wanted = max(LOG_PER_REWRITTEN_BYTE * rewritten_bytes, CHECKPOINT_BYTES_MIN)
+    return min(wanted, auto_log_bytes(rewritten_bytes, wal, log_bytes_max))

@@ -27,7 +27,6 @@ from tests.processes.injection.lossy_filesystem import LossyFileSystem, apply_jo
 from tests.processes.injection.slow_disk import SlowDisk
 from tests.processes.injection.wrong_clock import patch_clock
 
-SNAPSHOT_CHILD = "tests.processes.injection.faulty_snapshot_child"
 IS_LOSSY = "FAULTY_SERVER_IS_LOSSY"  # in the environment, for the snapshot child
 
 
@@ -60,7 +59,7 @@ def main(arguments: list[str]) -> int:
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
         patch_clock(Path(directory))
-        serve(config, faulty_disk(directory), failing(datasync, directory), SNAPSHOT_CHILD)
+        serve(config, faulty_disk(directory), failing(datasync, directory))
 
     return server(arguments, serve_with_faults)
 

@@ -9,7 +9,6 @@ from respkv.cluster.topology import Topology
 from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
 from respkv.keyspace.local import Change
-from respkv.keyspace.snapshots.state import state_digest
 from respkv.log.damage import ForeignDirectory, LogDamaged
 from respkv.log.segment import segment_names
 from respkv.replica.client import Client
@@ -17,14 +16,10 @@ from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.protocol.forward import REFUSED, Forward, ForwardAnswer
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Notifier
-from respkv.replica.snapshots.builder import load_latest
-from respkv.replica.snapshots.manager import SnapshotJob
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.simulation.machine import DIRECTORY, Machine, Run
+from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import addresses_of
-from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
-from respkv.steps import finish
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 
@@ -103,6 +98,7 @@ class SimulatedNode(Machine):
     def _join(self) -> None:
         self.simulation.invariants.check_bootstrap(self)
         super()._join()
+        self.storage.on_digest = self._check_digest
 
     def crash(self, power_loss: bool) -> None:
         """Add this process's counters to the totals, and crash it."""
@@ -198,10 +194,6 @@ class SimulatedNode(Machine):
             if self.booted:
                 self.simulation.invariants.check(self)
 
-    def new_child(self) -> Run:
-        """Return the runner of a child process, which has its own Lua state."""
-        return Process().run
-
     # --- faults --------------------------------------------------------------------------------
 
     def marks_of(self, replica: Replica) -> Any:
@@ -249,22 +241,11 @@ class SimulatedNode(Machine):
         self.simulation.invariants.record_announcement(self)
         return answer
 
-    def live_snapshot_written(self, partition: int) -> None:
-        """Check that the snapshot file holds the state of the paused replica."""
-        super().live_snapshot_written(partition)
-        replica = self.groups.get(partition)
-        if replica is not None:
-            loading = load_latest(self.disk, DIRECTORY, partition, replica.applied_index, 1)
-            keyspace, index, _ = finish(loading)
-            if index != replica.applied_index or state_digest(keyspace) != state_digest(
-                replica.keyspace
-            ):
-                raise Violation(f"node {self.id} changed its state during snapshot {index}")
-
-    def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
-        """Compare the snapshot's digest with those of the other replicas."""
-        super().snapshot_built(job, digest)
-        self.simulation.invariants.state_seen(self, job.partition, job.index, digest)
+    def _check_digest(self, partition: int, index: int, digest: str) -> None:
+        """Compare the digest of a checkpoint's files with the state of the other replicas."""
+        self.world.count("snapshots built")
+        self.simulation.invariants.state_seen(self, partition, index, bytes.fromhex(digest))
+        self.member.consistency_check.durable(partition, index, digest)
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
         """Send messages, and inspect them for votes, transfers and forwarded batches."""

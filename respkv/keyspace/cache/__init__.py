@@ -1,0 +1,1 @@
+"""Values as objects in memory, in front of their records in the storage engine."""

@@ -1,0 +1,33 @@
+"""Where a keyspace keeps its data."""
+
+from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
+from respkv.storage.records import Records
+from respkv.storage.store import Store
+from respkv.storage.table import Table
+from respkv.storage.volume import FileSet
+
+
+class Backing:
+    """A new store in a file set, and a budget for the cache. Without them, all is in memory."""
+
+    def __init__(self, file_set: FileSet | None = None, budget: CacheBudget | None = None) -> None:
+        self.store = None if file_set is None else Store(file_set)
+        self.budget = budget or CacheBudget(UNLIMITED)
+
+    def another(self) -> "Backing":
+        """Return the backing for a keyspace that will replace this one's."""
+        return Backing(None if self.store is None else self.store.file_set, self.budget)
+
+    def new_table(self, columns: int) -> Table:
+        """Return an empty table."""
+        if self.store is None:
+            return Table(Records(None), 0, columns)
+        return self.store.new_table(columns)
+
+    def close(self) -> None:
+        """Release the files and the share of the budget; the keyspace is unusable afterwards."""
+        if self.store is not None:
+            for cache in list(self.budget.caches):
+                if cache.table.records is self.store.records:
+                    cache.drop()
+            self.store.close()

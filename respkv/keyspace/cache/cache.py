@@ -1,0 +1,411 @@
+"""A write-back cache of one database's values, and the budget that all caches of a node share.
+
+Commands work on cached values only. A changed value is *dirty* until it gets a new record, which
+happens when it is evicted or at a checkpoint. A value that was dirty when the running checkpoint
+began is *pending*: it is written before it changes again, or moves to another position.
+"""
+
+from typing import Final
+
+from respkv.keyspace.cache.attachments import attachment_chunks, load_attachment
+from respkv.keyspace.cache.value_records import (
+    ATTACHED,
+    ATTACHED_BYTES,
+    PACKED,
+    STRING,
+    WEIGHT_BYTES,
+    decode,
+    encode,
+    memory_size,
+    needs_attachment,
+    needs_pinning,
+    needs_preloading,
+    weight_of,
+)
+from respkv.keyspace.expires import Deadlines
+from respkv.keyspace.strings.packed import VERBATIM_PACKER
+from respkv.keyspace.types.values import Value
+from respkv.storage.checkpoint import Checkpoint
+from respkv.storage.chunk_files import read_file
+from respkv.storage.table import Table, key_in, payload_in
+from respkv.storage.volume import Volume
+
+CACHED_KEY_BYTES: Final = 360  # the objects of a cached key, and its entries in two dicts
+UNLIMITED: Final = 1 << 60
+CLEAN: Final = 0
+WRITE_COST: Final = 512  # of one record, in bytes of payload
+_NONE_SHARED: Final[list[bytes]] = []
+
+
+class CachedKey:
+    """A key with its value. Sizes include the key, and no overhead."""
+
+    __slots__ = (
+        "deadline_ms", "dirty_in", "is_pinned", "is_used", "key", "position", "size", "slot",
+        "stored_size", "value",
+    )  # fmt: skip
+
+    def __init__(self, key: bytes, value: Value, position: int) -> None:
+        self.value = value
+        self.deadline_ms = -1  # a copy, so that lookups touch no other memory
+        self.is_used = False  # since the clock hand has passed
+        self.is_pinned = False
+        self.dirty_in = CLEAN  # the cache's `epoch` at the last change
+        self.key = key
+        self.position = position
+        self.size = 0
+        self.stored_size = 0  # by its record's weight
+        self.slot = 0  # in one of the cache's two lists
+
+
+class CacheBudget:
+    """Bounds the values that can be evicted, with one CLOCK hand that passes all caches in turn."""
+
+    def __init__(self, limit_bytes: int) -> None:
+        self.limit_bytes = limit_bytes
+        self.used_bytes = 0
+        self.hits = 0
+        self.misses = 0  # lookups that have read a record
+        self.caches: list[Cache] = []
+        self._hand = 0
+
+    def trim(self) -> None:
+        """Evict down to the limit. No running handler may be about to change a value it holds."""
+        while self.used_bytes > self.limit_bytes:
+            if self._hand >= len(self.caches):
+                self._hand = 0
+            if not self.caches[self._hand].evict_some():
+                self._hand += 1
+
+
+class Cache:
+    """The cached keys of a table. Without a limit nothing is evicted, and no files are needed."""
+
+    def __init__(self, table: Table, deadlines: Deadlines, budget: CacheBudget) -> None:
+        self.by_key: dict[bytes, CachedKey] = {}
+        self.by_position: dict[int, CachedKey] = {}
+        self.table = table
+        self.budget = budget
+        self.epoch = 1  # counts the checkpoints
+        self.pinned_bytes = 0
+        self.stored_bytes = 0  # the `stored_size` of all keys
+        self.saved_bytes = 0  # the same in the last checkpoint, once nothing is pending
+        self.dumped_bytes = 0  # of collections, by the last checkpoint
+        self.dirty_count = 0
+        self.pending_count = 0
+        self._deadlines = deadlines
+        self._evictable: list[CachedKey] = []
+        self._pinned: list[CachedKey] = []
+        self._evictable_bytes = 0
+        self._cold_bytes = 0  # the `stored_size` of the keys that are not cached
+        self._hand = 0
+        self._is_in_budget = False
+        self._attached: dict[bytes, str] = {}  # the files of clean values, by key
+        self._checkpoint: Checkpoint | None = None
+        self._next_pending = 0
+        self._attached_now: list[bytes] = []  # by the running checkpoint
+        self._attached_strings: dict[int, tuple[Value, str]] = {}  # by id(): COPY shares strings
+
+    def data_bytes(self) -> int:
+        """Return the size of all keys and values, cached or not."""
+        return self._cold_bytes + self._evictable_bytes + self.pinned_bytes
+
+    def is_complete(self) -> bool:
+        """Return whether all keys are cached."""
+        return len(self.by_key) == self.table.count
+
+    # --- reading; these raise RecordDamaged --------------------------------------------------
+
+    def find(self, key: bytes) -> CachedKey | None:
+        """Return a key, which is cached from now on; None if it is not stored."""
+        cached = self.by_key.get(key)
+        return self.load(key) if cached is None else cached
+
+    def load(self, key: bytes) -> CachedKey | None:
+        """Like `find`, for a key that is not cached."""
+        if self.is_complete():
+            return None
+        position, body = self.table.find(key)
+        if position < 0:
+            return None
+        self.budget.misses += 1
+        return self._admit_record(key, position, body)
+
+    def find_at(self, position: int) -> CachedKey:
+        """Like `find`, by position."""
+        cached = self.by_position.get(position)
+        if cached is not None:
+            return cached
+        body = self.table.read(position)
+        return self._admit_record(key_in(body), position, body)
+
+    def position_of(self, key: bytes) -> int:
+        """Return the position of a key, or -1. This and the next two leave the cache as it is."""
+        cached = self.by_key.get(key)
+        if cached is not None:
+            return cached.position
+        return -1 if self.is_complete() else self.table.find(key)[0]
+
+    def key_at(self, position: int) -> bytes:
+        """Return the key at a position."""
+        cached = self.by_position.get(position)
+        return key_in(self.table.read(position)) if cached is None else cached.key
+
+    def item_at(self, position: int) -> tuple[bytes, Value]:
+        """Return the key and the value at a position."""
+        cached = self.by_position.get(position)
+        if cached is not None:
+            return cached.key, cached.value
+        body = self.table.read(position)
+        return key_in(body), decode(body[0], payload_in(body), _NONE_SHARED)
+
+    def _admit_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
+        payload = payload_in(body)
+        value = decode(body[0], payload, _NONE_SHARED)
+        return self._admit_stored(key, value, position, weight_of(body[0], payload))
+
+    def _admit_stored(self, key: bytes, value: Value, position: int, weight: int) -> CachedKey:
+        cached = self._admit(key, value, position)
+        cached.stored_size = len(key) + weight
+        self._cold_bytes -= cached.stored_size
+        if self._deadlines.count:
+            cached.deadline_ms = self._deadlines.at(position)
+        return cached
+
+    # --- changing ----------------------------------------------------------------------------
+
+    def add(self, key: bytes, value: Value) -> CachedKey:
+        """Append a new key."""
+        cached = self._admit(key, value, self.table.append())
+        cached.dirty_in = self.epoch
+        self.dirty_count += 1
+        return cached
+
+    def add_cold(self, key: bytes, value: Value) -> bool:
+        """Append a new key without caching it, if that is possible; return whether it was."""
+        if self.budget.limit_bytes == UNLIMITED or needs_preloading(value, memory_size(value)):
+            return False
+        kind, payload = encode(value, VERBATIM_PACKER)
+        self.table.write(self.table.append(), key, kind, payload, False)
+        self.add_stored(len(key) + weight_of(kind, payload))
+        return True
+
+    def add_stored(self, size: int) -> None:
+        """Count keys that are in the table, and not cached."""
+        self.stored_bytes += size
+        self._cold_bytes += size
+
+    def will_change(self, cached: CachedKey) -> None:
+        """Mark a value as dirty, before it changes; unnecessary if `dirty_in` is the `epoch`."""
+        self._write_if_pending(cached)
+        if cached.dirty_in == CLEAN:
+            self.dirty_count += 1
+            if self._attached:
+                self._attached.pop(cached.key, None)
+        cached.dirty_in = self.epoch
+
+    def resize(self, cached: CachedKey) -> None:
+        """Estimate the memory of a value that was changed or replaced."""
+        size = memory_size(cached.value)
+        is_pinned = needs_pinning(cached.value, size) or (
+            cached.is_pinned and cached.key in self._attached
+        )
+        size += len(cached.key)
+        if is_pinned or cached.is_pinned:
+            self._unlist(cached)
+            cached.size, cached.is_pinned = size, is_pinned
+            self._list(cached)
+        else:
+            self._evictable_bytes += size - cached.size
+            self.budget.used_bytes += size - cached.size
+            cached.size = size
+
+    def remove(self, cached: CachedKey) -> None:
+        """Remove a key; the last key takes its position."""
+        if cached.dirty_in != self.epoch:
+            self.will_change(cached)
+        self.dirty_count -= 1
+        self.stored_bytes -= cached.stored_size
+        self._forget(cached)
+        last = self.table.count - 1
+        moved = None if cached.position == last else self.by_position.get(last)
+        if moved is not None:
+            self._write_if_pending(moved)
+            del self.by_position[last]
+            moved.position = cached.position
+            self.by_position[moved.position] = moved
+        self.table.remove(cached.position)
+
+    # --- admission and eviction --------------------------------------------------------------
+
+    def _admit(self, key: bytes, value: Value, position: int) -> CachedKey:
+        cached = CachedKey(key, value, position)
+        size = memory_size(value)
+        cached.size, cached.is_pinned = len(key) + size, needs_pinning(value, size)
+        self.by_key[key] = self.by_position[position] = cached
+        self._list(cached)
+        if not self._is_in_budget and self.budget.limit_bytes != UNLIMITED:
+            self._is_in_budget = True
+            self.budget.caches.append(self)
+        return cached
+
+    def _forget(self, cached: CachedKey) -> None:
+        del self.by_key[cached.key]
+        del self.by_position[cached.position]
+        self._unlist(cached)
+
+    def _list(self, cached: CachedKey) -> None:
+        listed = self._pinned if cached.is_pinned else self._evictable
+        cached.slot = len(listed)
+        listed.append(cached)
+        self._count(cached, 1)
+
+    def _unlist(self, cached: CachedKey) -> None:
+        listed = self._pinned if cached.is_pinned else self._evictable
+        last = listed.pop()
+        if last is not cached:
+            listed[cached.slot], last.slot = last, cached.slot
+        self._count(cached, -1)
+
+    def _count(self, cached: CachedKey, sign: int) -> None:
+        size = cached.size if sign > 0 else -cached.size
+        if cached.is_pinned:
+            self.pinned_bytes += size
+        else:
+            self._evictable_bytes += size
+            self.budget.used_bytes += size + (CACHED_KEY_BYTES if sign > 0 else -CACHED_KEY_BYTES)
+
+    def evict_some(self) -> bool:
+        """Advance the hand until the budget is met; return False if it has reached the end first."""
+        budget, evictable = self.budget, self._evictable
+        while budget.used_bytes > budget.limit_bytes:
+            if self._hand >= len(evictable):
+                self._hand = 0
+                return False
+            cached = evictable[self._hand]
+            self._hand += 1  # also past the newest key, which takes the slot of an evicted one
+            if cached.is_used:
+                cached.is_used = False
+                continue
+            if cached.dirty_in != CLEAN:
+                if not isinstance(cached.value, bytes):
+                    self.resize(cached)
+                    if cached.is_pinned:
+                        continue
+                self._write(cached)
+            self._cold_bytes += cached.stored_size
+            self._forget(cached)
+        return True
+
+    def _write(self, cached: CachedKey) -> None:
+        """Give a dirty value a new record; a pinned one must be pending."""
+        key, value = cached.key, cached.value
+        checkpoint = None if cached.dirty_in == self.epoch else self._checkpoint
+        is_preloaded = False
+        if isinstance(value, bytes) and len(value) <= ATTACHED_BYTES:
+            kind, payload = STRING, value
+        else:
+            size = memory_size(value)
+            is_preloaded = needs_preloading(value, size)
+            if is_preloaded and needs_attachment(value, size):
+                self.resize(cached)  # pins it
+                name = self._attach(key, value)
+                kind, payload = ATTACHED, size.to_bytes(WEIGHT_BYTES, "little") + name.encode()
+            else:
+                kind, payload = encode(value, VERBATIM_PACKER)
+        growth = len(key) + weight_of(kind, payload) - cached.stored_size
+        cached.stored_size += growth
+        self.stored_bytes += growth
+        cached.dirty_in = CLEAN
+        self.dirty_count -= 1
+        if checkpoint is None:
+            self.table.write(cached.position, key, kind, payload, is_preloaded)
+        else:
+            checkpoint.write(self.table, cached.position, key, kind, payload, is_preloaded)
+            self.saved_bytes += growth
+            self.dumped_bytes += len(payload) if STRING < kind < PACKED else 0
+            self.pending_count -= 1
+
+    # --- checkpoints -------------------------------------------------------------------------
+
+    def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
+        """Make all dirty values pending; call it between two commands."""
+        self.epoch += 1
+        self.pending_count = self.dirty_count
+        self.saved_bytes, self.dumped_bytes = self.stored_bytes, 0
+        self._checkpoint = checkpoint
+        self._next_pending = 0
+        for key, name in self._attached.items():
+            checkpoint.keep(name)
+            self._note_string(self.by_key[key].value, name)
+
+    def write_pending(self, cost_max: int) -> None:
+        """Write some of the pending values. Passes repeat, because keys move in the lists."""
+        evictable, pinned = self._evictable, self._pinned
+        while self.pending_count and cost_max > 0:
+            at = self._next_pending if self._next_pending < len(self.by_key) else 0
+            self._next_pending = at + 1
+            cached = evictable[at] if at < len(evictable) else pinned[at - len(evictable)]
+            cost_max -= WRITE_COST // 16
+            if cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
+                self._write(cached)
+                cost_max -= WRITE_COST + cached.size
+
+    def end_checkpoint(self, is_committed: bool) -> None:
+        """Forget the checkpoint. If it has failed, its attachments must be written again."""
+        self._checkpoint = None
+        self.pending_count = 0
+        if not is_committed and not self.table.is_dropped:
+            for key in self._attached_now:
+                if key in self._attached:
+                    self.will_change(self.by_key[key])
+        self._attached_now, self._attached_strings = [], {}
+
+    def preload(self, position: int, volume: Volume, strings: dict[str, bytes]) -> CachedKey:
+        """Cache a flagged key of an opened checkpoint; `strings` has the files read so far."""
+        body = self.table.read(position)
+        if body[0] != ATTACHED:
+            return self._admit_record(key_in(body), position, body)
+        key, payload = key_in(body), payload_in(body)
+        name = self._attached[key] = payload[WEIGHT_BYTES:].decode()
+        value = strings[name] if name in strings else load_attachment(read_file(volume, name))
+        if isinstance(value, bytes):
+            strings[name] = value
+        cached = self._admit_stored(key, value, position, weight_of(ATTACHED, payload))
+        if not cached.is_pinned:  # it takes less memory now, so it gets a record before eviction
+            self.will_change(cached)
+        return cached
+
+    def _write_if_pending(self, cached: CachedKey) -> None:
+        if self.pending_count and cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
+            self._write(cached)
+
+    def _attach(self, key: bytes, value: Value) -> str:
+        assert self._checkpoint is not None
+        known = self._attached_strings.get(id(value))
+        name = self._checkpoint.attach(attachment_chunks(value)) if known is None else known[1]
+        self._note_string(value, name)
+        self._attached[key] = name
+        self._attached_now.append(key)
+        return name
+
+    def _note_string(self, value: Value, name: str) -> None:
+        if isinstance(value, bytes):
+            self._attached_strings[id(value)] = value, name
+
+    # --- dropping ----------------------------------------------------------------------------
+
+    def drop(self) -> None:
+        """Leave the budget and the store, although pending values can still be written."""
+        self.table.is_dropped = True
+        if self._is_in_budget:
+            self._is_in_budget = False
+            self.budget.caches.remove(self)
+        self.budget.used_bytes -= self._evictable_bytes + CACHED_KEY_BYTES * len(self._evictable)
+        self.budget = CacheBudget(UNLIMITED)
+
+    def pop_value(self) -> Value:
+        """Forget any key of a dropped cache that has one, and nothing pending."""
+        cached = (self._evictable or self._pinned)[-1]
+        self._forget(cached)
+        return cached.value

@@ -1,0 +1,67 @@
+"""Runs the child processes that export checkpoints, one at a time."""
+
+import asyncio
+import logging
+import os
+import subprocess
+import time
+from collections.abc import Callable, Coroutine
+
+from respkv.log.snapshot import SnapshotName
+from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.own_modules import run_module
+from respkv.storage.volume import Volume
+from respkv.system import system
+
+logger = logging.getLogger("respkv")
+
+
+class ExportProcesses:
+    """Implements `NodeStorage.export_in_child`."""
+
+    def __init__(
+        self,
+        volume: Volume,
+        spawn: Callable[[Coroutine[object, object, None]], None],
+        statistics: SnapshotScheduler,
+    ) -> None:
+        self._volume = volume
+        self._spawn = spawn
+        self._statistics = statistics
+        self._turn = asyncio.Lock()
+
+    def export(self, state: SnapshotName, target: str, then: Callable[[str], None]) -> None:
+        """Queue an export; `then` receives the digest, or "" after a failure."""
+        self._spawn(self._export(state, target, then))
+
+    async def _export(self, state: SnapshotName, target: str, then: Callable[[str], None]) -> None:
+        try:
+            async with self._turn:
+                status, output = await self._run(state, target)
+        except OSError as error:
+            status, output = 1, f"its process cannot be started: {error}"
+        if status:
+            why = output or f"its process exited with status {status}"
+            logger.error("snapshot of partition %d failed: %s", state.partition, why)
+        then("" if status else output)
+
+    async def _run(self, state: SnapshotName, target: str) -> tuple[int, str]:
+        directory, began = self._volume.directory, time.monotonic()
+        arguments = str(os.getpid()), directory, state.name, target
+        # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
+        # loop used on Windows cannot start processes.
+        process = system.start_child(
+            [*run_module("respkv.node.export_child"), *arguments],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            pass_fds=system.inherited(self._volume.fs.lock_descriptor(directory)),
+        )
+        self._statistics.process_start_us = int((time.monotonic() - began) * 1e6)
+        self._statistics.processes_started += 1
+        try:
+            output, _ = await asyncio.to_thread(process.communicate)
+        except asyncio.CancelledError:
+            process.kill()
+            process.wait()
+            raise
+        return process.returncode, output.decode(errors="replace")

@@ -1,0 +1,59 @@
+"""What the replicas of a node share for storing their data."""
+
+from collections.abc import Callable, Collection, Iterable
+from typing import Final
+
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
+from respkv.log.directory import CHECKPOINTS_VERSION, write_identity
+from respkv.log.files import FileSystem
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv.storage.volume import FileSet, Volume, owner_of
+
+SHRUNK_BYTES_MAX: Final = 2 << 20  # evicting this much takes about 10 ms
+
+# Runs `snapshots.export.exporting` in a child process, and passes on the digest; "" for a failure.
+ChildExport = Callable[[SnapshotName, str, Callable[[str], None]], None]
+
+
+class NodeStorage:
+    """The data directory, the cache's budget, and the node's part in a checkpoint."""
+
+    def __init__(self, fs: FileSystem, directory: str) -> None:
+        self.volume = Volume(fs, directory)
+        self.budget = CacheBudget(0)
+        # Whether the log is still short enough to be kept for followers that need it.
+        self.waits_for_silent = False
+        self.waits_for_lagging = False
+        self.export_in_child: ChildExport | None = None
+        # These get a partition and the index of its checkpoint.
+        self.before_truncating: Callable[[int, int], Iterable[int]] = lambda *_: ()
+        self.on_digest_begun: Callable[[int, int], None] = lambda *_: None
+        self.on_digest: Callable[[int, int, str], None] = lambda *_: None
+        self._has_new_format = False
+
+    def new_backing(self, partition: int) -> Backing:
+        """Return the backing for the first keyspace of a replica."""
+        return Backing(FileSet(self.volume, partition), self.budget)
+
+    def remove_strays(self, partitions: Collection[int]) -> None:
+        """At startup, remove the files of partitions that are no longer in the WAL."""
+        for name in self.volume.fs.names(self.volume.directory):
+            is_state = name.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
+            owner = SnapshotName(name).partition if is_state else owner_of(name)
+            if owner is not None and owner not in partitions:
+                self.volume.fs.remove(self.volume.path(name))
+
+    def trim_cache(self, limit_bytes: int) -> None:
+        """Approach `cache-memory` by one step; call it between turns."""
+        least = self.budget.used_bytes - SHRUNK_BYTES_MAX
+        self.budget.limit_bytes = min(
+            max(limit_bytes, min(least, self.budget.limit_bytes)), UNLIMITED - 1
+        )
+        self.budget.trim()
+
+    def raise_format(self) -> None:
+        """Make releases without checkpoints refuse the directory; call before the log needs one."""
+        if not self._has_new_format:
+            write_identity(self.volume.fs, self.volume.directory, CHECKPOINTS_VERSION)
+            self._has_new_format = True

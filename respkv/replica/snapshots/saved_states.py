@@ -1,0 +1,155 @@
+"""A replica's states on disk. Each is a checkpoint, a snapshot file, or both."""
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
+from respkv.keyspace.snapshots.state import load_state_incrementally
+from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
+from respkv.log.spares import is_disk_full
+from respkv.replica.runtime import Runtime
+from respkv.replica.snapshots.export import exporting
+from respkv.replica.snapshots.job import Job
+from respkv.steps import PAUSED, Steps, Work
+from respkv.storage.manifest import read_manifest
+from respkv.storage.volume import FileSet
+
+logger = logging.getLogger("respkv")
+
+IN_PROCESS_BYTES: Final = 4 << 20  # exporting a smaller checkpoint costs less than a process does
+
+
+def loading_state(backing: Backing, state: SnapshotName, databases: int) -> Steps[Keyspace]:
+    """Open a saved state with a new backing; index 0 is the empty state.
+
+    Raises:
+        LogDamaged, RecordDamaged: it is damaged.
+        FileNotFoundError: it does not exist.
+    """
+    assert backing.store is not None
+    fs, directory = backing.store.volume.fs, backing.store.volume.directory
+    if not state.index:
+        return Keyspace(databases, backing)
+    if state.checkpoint in fs.names(directory):
+        return (yield from opening_checkpoint(backing, state.checkpoint))
+    return (yield from load_state_incrementally(read_snapshot(fs, directory, state.name), backing))
+
+
+class SavedStates:
+    """Exports a replica's checkpoints, and removes the states that it no longer needs."""
+
+    def __init__(self, runtime: Runtime, file_set: FileSet, base: SnapshotName) -> None:
+        self.base = base  # the log begins after it, once the WAL's record of that is durable
+        self.durable_index = base.index  # of the last such record that is
+        self.pinned: list[int] = []  # the indexes of the states that are being read
+        self.file_set = file_set
+        self.is_closed = False
+        self.job = Job(runtime)
+        self.snapshot_used_ms: int | None = runtime.monotonic_ms()  # None: there is no such file
+        self._runtime = runtime
+        self._volume = file_set.volume
+        self._exports: deque[tuple[SnapshotName, bool, Callable[[str], None]]] = deque()
+        self._digest: str | None = None  # of the running export; "" if it has failed
+        self._has_child = False
+
+    def has_checkpoint(self, state: SnapshotName) -> bool:
+        """Return whether a state exists as a checkpoint."""
+        return state.checkpoint in self.file_set.manifests()
+
+    def has_snapshot(self, state: SnapshotName) -> bool:
+        """Return whether a state exists as a snapshot file, which then stays for a while."""
+        self.snapshot_used_ms = self._runtime.monotonic_ms()
+        return state.name in self._volume.fs.names(self._volume.directory)
+
+    def remove_older(self) -> None:
+        """Remove the states before the durable one, unless they are pinned."""
+        fs, directory, partition = self._volume.fs, self._volume.directory, self.base.partition
+        for state in snapshots(fs, directory, partition):
+            if state.index < self.durable_index and state.index not in self.pinned:
+                self.remove_snapshot(state)
+        for state in checkpoints(fs, directory, partition):
+            if state.index < self.durable_index and state.index not in self.pinned:
+                self.file_set.remove_manifest(state.checkpoint)
+
+    def remove_snapshot(self, state: SnapshotName) -> None:
+        """Free the name of a snapshot file now, and its space on a thread."""
+        obsolete = f"{state.name}.old.new"
+        self._volume.fs.rename(self._volume.path(state.name), self._volume.path(obsolete))
+        self.file_set.obsolete.append(obsolete)
+
+    def unpin(self, index: int) -> None:
+        """Undo one `pinned.append`."""
+        self.pinned.remove(index)
+        if index < self.durable_index:
+            self.remove_older()
+
+    def with_snapshot(self, state: SnapshotName, then: Callable[[bool], None]) -> None:
+        """Call `then` with whether a snapshot file exists or could be written; it may open it."""
+        if self.has_snapshot(state):
+            then(True)
+        else:
+            self.export(state, True, lambda digest: then(bool(digest)))
+
+    def export(self, state: SnapshotName, writes_file: bool, then: Callable[[str], None]) -> None:
+        """Call `then` with the digest of a checkpoint, or with "" if it is gone or that fails."""
+        if self.is_closed or not self.has_checkpoint(state):
+            then("")
+            return
+        self.pinned.append(state.index)
+        self._exports.append((state, writes_file, then))
+        self._start_export()
+
+    def _start_export(self) -> None:
+        if self._exports and not self.job.is_running:
+            state, writes_file, _ = self._exports[0]
+            self._digest = None
+            work = self._exporting(state, f"{state.name}.export.new" if writes_file else "")
+            self.job.start(work, lambda: self._has_child or not self.is_closed, self._exported)
+
+    def _exporting(self, state: SnapshotName, target: str) -> Work[None]:
+        fs, path, in_child = (
+            self._volume.fs,
+            self._volume.path,
+            self._runtime.storage.export_in_child,
+        )
+        manifest = read_manifest(self._volume, state.checkpoint)
+        size = sum([live_bytes for _, live_bytes, *_ in manifest.tables.values()])
+        try:
+            if in_child is None or (size <= IN_PROCESS_BYTES and not manifest.attachments):
+                self._digest = yield from exporting(self.file_set, state, target)
+            else:
+                self._has_child = True
+                in_child(state, target, self._child_ended)
+                while self._has_child:
+                    yield PAUSED
+            if target and self._digest:
+                fs.rename(path(target), path(state.name))
+                self.snapshot_used_ms = self._runtime.monotonic_ms()
+                yield partial(fs.sync_directory, self._volume.directory)
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
+            logger.error("not enough disk space for a snapshot of partition %d", state.partition)
+            self._digest = ""
+        if target and not self._digest:
+            yield partial(fs.remove, path(target))
+
+    def _child_ended(self, digest: str) -> None:
+        self._digest, self._has_child = digest, False
+        self.job.wake()
+
+    def _exported(self) -> None:
+        state, has_written, _ = self._exports[0]
+        digest = "" if self.is_closed else self._digest or ""
+        served = [each for each in self._exports if each[0] is state and each[1] <= has_written]
+        for request in served:
+            self._exports.remove(request)
+        for _, _, then in served:
+            then(digest)
+            self.unpin(state.index)
+        self._start_export()

@@ -1,0 +1,123 @@
+"""Passes over a store's records: compaction frees the space of dead ones, a scrub finds damage.
+
+Both walk the positions downwards, so a key that fills the gap of a removed one is never missed.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.steps import PAUSED, Work
+from respkv.storage.chunk_files import read_file
+from respkv.storage.records import RecordFile
+from respkv.storage.store import Store
+from respkv.storage.table import Table
+
+# Bytes in record files for each live byte.
+START_RATIO: Final = 1.65
+GOAL_RATIO: Final = 1.45
+SMALL_FILES_MAX: Final = 16  # each restart leaves one
+TALLIED_PER_STEP: Final = 16_384
+STEP_COST: Final = 512 << 10  # see `Table.in_files`; about a millisecond
+STEP_COST_MAX: Final = 16 * STEP_COST
+COST_PER_APPENDED_BYTE: Final = 16  # a step grows with the writes since the last, to keep up
+PROBES: Final = 8  # records of a step that are checked for being in the page cache
+
+
+def needs_compaction(store: Store, tables: list[Table], ratio: float = START_RATIO) -> bool:
+    """Return whether the record files exceed `ratio` times the live data, or many are small."""
+    allowed = ratio * sum([table.live_bytes for table in tables]) + _small_bytes(store)
+    return store.records.total_bytes > allowed or len(_small_files(store)) > SMALL_FILES_MAX
+
+
+def compacting(
+    store: Store, tables: list[Table], copied_max: int, ratio: float = GOAL_RATIO
+) -> Work[None]:
+    """Empty the sparsest files, until all take `ratio` times the live data, and retire them.
+
+    `tables` are all that the store has. At most `copied_max` bytes are written.
+
+    Raises:
+        RecordDamaged: a live record is damaged; it is not copied.
+    """
+    records = store.records
+    records.end_file()
+    files = list(records.files.values())
+    live = [0] * (max(records.files, default=0) + 1)
+    for table in tables:
+        end = table.count
+        while (end := min(end, table.count)) and not table.is_dropped:
+            start = max(end - TALLIED_PER_STEP, 0)
+            table.tally(start, end, live)
+            end = start
+            yield 0
+    excess = records.total_bytes - ratio * sum([table.live_bytes for table in tables])
+    small = _small_files(store)
+    victims = []
+    for file in sorted(files, key=lambda each: live[each.slot] / each.size):
+        is_sparse = live[file.slot] < (file.size if excess > 0 else file.size // 8)
+        if (is_sparse or file in small) and live[file.slot] <= copied_max:
+            victims.append(file)
+            excess -= file.size - live[file.slot]
+            copied_max -= live[file.slot]
+    yield from _walking(store, tables, victims, Table.rewrite)
+    while store.is_checkpointing:  # it may have the old addresses
+        yield PAUSED
+    for file in victims:
+        records.retire(file)
+        store.retired_bytes += file.size if file.synced else 0
+        store.volume.compacted_bytes += live[file.slot]
+    store.volume.compactions += 1
+
+
+def scrubbing(store: Store, tables: list[Table]) -> Work[None]:
+    """Read every live record, and the other files of the last checkpoint.
+
+    Raises:
+        RecordDamaged, LogDamaged: one of them is damaged.
+    """
+    yield from _walking(store, tables, list(store.records.files.values()), _read_all)
+    for name in [*store.indexes, *store.attachments]:
+        if name in store.indexes or name in store.attachments:
+            for chunk in read_file(store.volume, name):
+                yield len(chunk)
+
+
+def _read_all(table: Table, positions: list[int]) -> None:
+    for position in positions:
+        table.read(position)
+
+
+def _walking(
+    store: Store,
+    tables: list[Table],
+    files: list[RecordFile],
+    visit: Callable[[Table, list[int]], None],
+) -> Work[None]:
+    """Visit the positions whose records are in `files`, once those are in the page cache."""
+    records = store.records
+    slots = {file.slot for file in files}
+    wanted = bytes([slot in slots for slot in range(max(slots, default=-1) + 1)])
+    appended = records.appended_bytes
+    for table in tables if files else ():
+        end, cost, is_prefetched = table.count, 0, False
+        while (end := min(end, table.count)) and not table.is_dropped:
+            if not is_prefetched:
+                owed = COST_PER_APPENDED_BYTE * (records.appended_bytes - appended)
+                cost = min(STEP_COST + owed, STEP_COST_MAX)
+            start, positions = table.in_files(end, wanted, cost)
+            probed = map(table.address, positions[:: len(positions) // PROBES + 1])
+            if not is_prefetched and any(records.file_at(at).is_cold(at) for at in probed):
+                yield records.prefetcher(list(map(table.address, positions)))
+                is_prefetched = True
+                continue  # keys may have moved meanwhile
+            visit(table, positions)
+            end, appended, is_prefetched = start, records.appended_bytes, False
+            yield cost
+
+
+def _small_bytes(store: Store) -> int:
+    return store.volume.file_bytes_min // 16
+
+
+def _small_files(store: Store) -> list[RecordFile]:
+    return [file for file in store.records.files.values() if file.size < _small_bytes(store)]

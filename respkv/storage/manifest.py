@@ -1,0 +1,63 @@
+"""The manifest of a checkpoint: its first chunk names all files, and the others are the owner's."""
+
+import json
+from collections.abc import Generator
+from contextlib import closing
+from dataclasses import asdict, dataclass
+from typing import Final
+
+from respkv.log.damage import LogDamaged, UnknownFormat
+from respkv.storage.chunk_files import read_file
+from respkv.storage.volume import Volume
+
+FORMAT: Final = 1
+
+
+@dataclass
+class Manifest:
+    """The first chunk, which is stored as JSON."""
+
+    name: str  # of the manifest's own file
+    seed: int
+    hash_probe: str
+    last_array: int  # the highest number that an array has had
+    tables: dict[
+        str, list[int]
+    ]  # by the owner's number: keys, live bytes, the numbers of its arrays
+    records: dict[str, list[int]]  # by file: slot and size
+    indexes: dict[str, int]  # the size of each file; the first is an image
+    attachments: dict[str, int]
+
+    def files(self) -> list[str]:
+        """Return the names of the checkpoint's other files."""
+        return [*self.records, *self.indexes, *self.attachments]
+
+    def encode(self) -> bytes:
+        """Return the first chunk."""
+        return json.dumps({"format": FORMAT, **asdict(self)}).encode()
+
+
+def read_manifest(volume: Volume, name: str) -> Manifest:
+    """Return the first chunk of a manifest.
+
+    Raises:
+        LogDamaged: the file is missing, corrupt or renamed.
+        UnknownFormat: a newer release wrote it.
+    """
+    with closing(read_file(volume, name)) as chunks:
+        first = next(chunks, b"")
+    if not first.startswith(b'{"format": '):
+        raise LogDamaged(volume.path(name), 0, "the file is not a manifest")
+    fields = json.loads(first)
+    if (found := fields.pop("format")) != FORMAT:
+        raise UnknownFormat(volume.path(name), f"checkpoint format {found}")
+    if fields["name"] != name:
+        raise LogDamaged(volume.path(name), 0, "the manifest does not match the file name")
+    return Manifest(**fields)
+
+
+def owner_chunks(volume: Volume, name: str) -> Generator[bytes, None, None]:
+    """Yield the chunks that the owner has saved with a checkpoint; raises like `read_file`."""
+    with closing(read_file(volume, name)) as chunks:
+        next(chunks, None)
+        yield from chunks

@@ -1,0 +1,215 @@
+"""Checksummed records in append-only files.
+
+A record is its body and an XXH32, whose seed depends on the file's name and the offset. Only its
+address tells where it ends: a file's slot (16 bits), the offset (26) and a size code (20). A long
+record is padded to whole blocks, which the code then counts; the padding ends with its size, u16.
+"""
+
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from xxhash import xxh32_digest
+
+from respkv.log.damage import LogDamaged
+from respkv.log.spares import is_disk_full
+from respkv.storage.damage import RecordDamaged
+from respkv.storage.volume import RECORDS, FileSet, Volume
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
+SIZE_BITS: Final = 20
+OFFSET_BITS: Final = 26
+SLOT_SHIFT: Final = SIZE_BITS + OFFSET_BITS
+SIZE_MASK: Final = (1 << SIZE_BITS) - 1
+OFFSET_MASK: Final = (1 << OFFSET_BITS) - 1
+LONG_BYTES: Final = 1 << (SIZE_BITS - 1)
+BLOCK_BYTES: Final = 4_096
+CHECKSUM_BYTES: Final = 4
+FILE_SHARE: Final = 16  # a new file may grow to this fraction of all
+_checksum: Final[Callable[[bytes, int], bytes]] = xxh32_digest
+
+
+def size_at(address: "i64") -> "i64":
+    """Return the size of a record in its file; 0 for the address 0."""
+    code = address & SIZE_MASK
+    return code if code < LONG_BYTES else (code - LONG_BYTES) * BLOCK_BYTES
+
+
+def offset_at(address: "i64") -> "i64":
+    """Return the offset of a record in its file."""
+    return address >> SIZE_BITS & OFFSET_MASK
+
+
+class RecordFile:
+    """One file: `synced` <= `written` <= `size`, and `buffer` has the bytes from `written` on."""
+
+    def __init__(self, file_set: FileSet, slot: int, name: str, size: int) -> None:
+        self.file_set = file_set
+        self.volume = file_set.volume
+        self.slot = slot
+        self.name = name
+        self.salt = int(name[-7:], 16)
+        self.size = size
+        self.written = size
+        self.synced = size
+        self.buffer = bytearray()
+
+    def read(self, address: int) -> bytes:
+        """Return the body of a record.
+
+        Raises:
+            RecordDamaged: it has changed since it was written, or cannot be read.
+        """
+        offset, size = int(offset_at(address)), int(size_at(address))
+        if offset >= self.written:
+            start = offset - self.written
+            record = bytes(self.buffer[start : start + size])
+        else:
+            try:
+                record = self.volume.file(self.name).read_at(offset, size)
+            except OSError as error:
+                raise self._damaged(offset, f"it cannot be read ({error.strerror})") from None
+        body = record[: size - CHECKSUM_BYTES]
+        if len(record) != size or not record.endswith(_checksum(body, self.salt + offset)):
+            raise self._damaged(offset, "record checksum mismatch")
+        if size >= LONG_BYTES:
+            return body[: -int.from_bytes(body[-2:], "little")]
+        return body
+
+    def is_cold(self, address: int) -> bool:
+        """Return whether reading a record would wait for the device."""
+        offset = int(offset_at(address))
+        if offset >= self.written:
+            return False
+        try:
+            file = self.volume.file(self.name)
+        except OSError:
+            return False  # the read reports it
+        return not self.volume.fs.is_cached(file, offset, int(size_at(address)))
+
+    def write(self) -> None:
+        """Write the buffer, or raise OSError and keep it."""
+        volume = self.volume
+        volume.file(self.name, create=not self.written).write_at(self.written, bytes(self.buffer))
+        volume.written_bytes += self.size - self.written
+        self.written, self.buffer = self.size, bytearray()
+
+    def _damaged(self, offset: int, why: str) -> RecordDamaged:
+        damage = LogDamaged(self.volume.path(self.name), offset, why)
+        if self.file_set.on_damage is not None:
+            self.file_set.on_damage(damage)
+        return RecordDamaged(damage)
+
+
+class Records:
+    """The record files of one store. Without a file set, nothing may be appended.
+
+    Appending cannot fail: what does not fit on the disk stays in memory until a `flush` succeeds.
+    Files of an earlier process are never appended to.
+    """
+
+    def __init__(self, file_set: FileSet | None) -> None:
+        self.files: dict[int, RecordFile] = {}  # by slot, oldest first
+        self.total_bytes = 0
+        self.appended_bytes = 0
+        self.is_stalled = False  # the last flush has failed
+        self._file_set = file_set
+        self._active: RecordFile | None = None
+        self._active_bytes_max = 0
+
+    def append(self, body: bytes) -> int:
+        """Add a record, and return its address."""
+        file = self._active
+        if file is None or file.size >= self._active_bytes_max:
+            file = self._begin_file()
+        code = size = len(body) + CHECKSUM_BYTES
+        if size >= LONG_BYTES:
+            padding = -(size + 2) % BLOCK_BYTES + 2
+            body += bytes(padding - 2) + padding.to_bytes(2, "little")
+            size += padding
+            code = LONG_BYTES + size // BLOCK_BYTES
+        offset = file.size
+        file.buffer += body
+        file.buffer += _checksum(body, file.salt + offset)
+        file.size += size
+        self.total_bytes += size
+        self.appended_bytes += size
+        if file.size - file.written >= file.volume.buffer_bytes and not self.is_stalled:
+            self._write(file)
+        return file.slot << SLOT_SHIFT | offset << SIZE_BITS | code
+
+    def file_at(self, address: int) -> RecordFile:
+        """Return the file that has a record."""
+        return self.files[address >> SLOT_SHIFT]
+
+    def read(self, address: int) -> bytes:
+        """Return the body of a record; raises like `RecordFile.read`."""
+        return self.files[address >> SLOT_SHIFT].read(address)
+
+    def flush(self) -> bool:
+        """Write all buffers, without a sync; return whether that succeeded."""
+        self.is_stalled = False
+        for file in self.files.values():
+            if file.written < file.size and not self.is_stalled:
+                self._write(file)
+        return not self.is_stalled
+
+    def end_file(self) -> None:
+        """Append the next record to a new file."""
+        file, self._active = self._active, None
+        if file is not None and file.written < file.size and not self.is_stalled:
+            self._write(file)
+
+    def add_file(self, file: RecordFile) -> None:
+        """Add a file, and take over a hold on it."""
+        self.files[file.slot] = file
+        self.total_bytes += file.size
+
+    def retire(self, file: RecordFile) -> None:
+        """Give up a file whose addresses are no longer in use."""
+        if file is self._active:
+            self._active = None
+        del self.files[file.slot]
+        self.total_bytes -= file.size
+        file.file_set.release([file.name])
+
+    def prefetcher(self, addresses: list[int]) -> Callable[[], None]:
+        """Return a call, for any thread, that brings some records into the page cache."""
+        assert self._file_set is not None
+        by_file: dict[str, list[int]] = {}
+        for address in sorted(addresses):
+            by_file.setdefault(self.file_at(address).name, []).append(address)
+        return partial(_prefetch, self._file_set.volume, by_file)
+
+    def _begin_file(self) -> RecordFile:
+        file_set = self._file_set
+        assert file_set is not None
+        self.end_file()
+        slot = 0
+        while slot in self.files:
+            slot += 1
+        file = RecordFile(file_set, slot, file_set.new_name(RECORDS), 0)
+        self.add_file(file)
+        self._active = file
+        wanted = max(self.total_bytes // FILE_SHARE, file.volume.file_bytes_min)
+        self._active_bytes_max = min(wanted, OFFSET_MASK)
+        return file
+
+    def _write(self, file: RecordFile) -> None:
+        try:
+            file.write()
+        except OSError as error:
+            self.is_stalled = True
+            if not is_disk_full(error):
+                file.volume.failure = error.with_traceback(None)
+
+
+def _prefetch(volume: Volume, by_file: dict[str, list[int]]) -> None:
+    for name, addresses in by_file.items():
+        # The file may be gone by now. Otherwise the real read reports the error.
+        with suppress(OSError), closing(volume.fs.open(volume.path(name))) as file:
+            for address in addresses:
+                file.read_at(offset_at(address), size_at(address))

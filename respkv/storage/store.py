@@ -1,0 +1,105 @@
+"""A store: tables that share their record files and their checkpoints."""
+
+from typing import Final
+
+from respkv.log.damage import LogDamaged
+from respkv.steps import Steps
+from respkv.storage.chunk_files import read_file
+from respkv.storage.index_files import apply_chunk
+from respkv.storage.manifest import read_manifest
+from respkv.storage.records import RecordFile, Records
+from respkv.storage.table import Table, hash_probe
+from respkv.storage.volume import FileSet
+
+INDEXED_PER_STEP: Final = 8_192
+
+
+class Store:
+    """Holds its files until `close`. The owner keeps the tables, and numbers them in checkpoints."""
+
+    def __init__(self, file_set: FileSet) -> None:
+        self.file_set = file_set
+        self.volume = file_set.volume
+        self.records = Records(file_set)
+        self.seed = self.volume.fs.random_salt()
+        self.last_array = 0
+        # The files of the last checkpoint, with their sizes. The next adds to the index files.
+        self.indexes: dict[str, int] = {}
+        self.attachments: dict[str, int] = {}
+        self.retired_bytes = 0  # of record files that the next checkpoint will release
+        self.is_checkpointing = False
+        self.is_closed = False
+        self._has_other_hash = False
+
+    def new_table(self, columns: int) -> Table:
+        """Return an empty table."""
+        return Table(self.records, self.seed, columns)
+
+    def opening(self, name: str) -> Steps[dict[int, Table]]:
+        """Load a checkpoint into this new store, and return its tables.
+
+        They can be read by position. Everything else needs `indexing` first.
+
+        Raises:
+            LogDamaged: a file is missing or too short, or the index is corrupt.
+            UnknownFormat: a newer release wrote it.
+        """
+        manifest = read_manifest(self.volume, name)
+        if name not in self.file_set.manifests():
+            self.file_set.add_manifest(name, manifest.files())
+        self.seed, self.last_array = manifest.seed, manifest.last_array
+        self._has_other_hash = manifest.hash_probe != hash_probe(self.seed)
+        self.use_files(manifest.indexes, manifest.attachments)
+        for file, (slot, size) in manifest.records.items():
+            self._check_size(file, size)
+            self.file_set.hold([file])
+            self.records.add_file(RecordFile(self.file_set, slot, file, size))
+        tables = {}
+        for number, (count, live_bytes, *numbers) in manifest.tables.items():
+            table = tables[int(number)] = self.new_table(len(numbers) - 1)
+            table.count, table.live_bytes = count, live_bytes
+            for words, array_number in zip(table.arrays(), numbers, strict=True):
+                words.number = array_number
+        arrays = {words.number: words for table in tables.values() for words in table.arrays()}
+        for file in manifest.indexes:
+            for chunk in read_file(self.volume, file):
+                apply_chunk(chunk, arrays)
+                yield len(chunk)
+        for words in arrays.values():
+            words.mark_saved()
+        return tables
+
+    def indexing(self, table: Table) -> Steps[list[int]]:
+        """Build the hash index of a table from `opening`; return its flagged positions."""
+        flagged: list[int] = []
+        for start in range(0, table.count, INDEXED_PER_STEP):
+            end = min(start + INDEXED_PER_STEP, table.count)
+            flagged += table.index_some(start, end, self._has_other_hash)
+            yield 0
+        return flagged
+
+    def use_files(self, indexes: dict[str, int], attachments: dict[str, int]) -> None:
+        """Hold these files in place of the earlier ones."""
+        self.file_set.hold([*indexes, *attachments])
+        self.file_set.release([*self.indexes, *self.attachments])
+        self.indexes, self.attachments = indexes, attachments
+
+    def disk_bytes(self) -> int:
+        """Return the size of the store's files, and of those that wait for the next checkpoint."""
+        others = sum(self.indexes.values()) + sum(self.attachments.values())
+        return self.records.total_bytes + self.retired_bytes + others
+
+    def close(self) -> None:
+        """Release all files. A running checkpoint or compaction must not be continued."""
+        self.is_closed = True
+        self.use_files({}, {})
+        for file in list(self.records.files.values()):
+            self.records.retire(file)
+
+    def _check_size(self, name: str, size: int) -> None:
+        try:
+            found = self.volume.file(name).size()
+        except FileNotFoundError:
+            raise LogDamaged(self.volume.path(name), 0, "the file is missing") from None
+        if found < size:
+            raise LogDamaged(self.volume.path(name), found, "the file is truncated")

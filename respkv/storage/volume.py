@@ -1,0 +1,133 @@
+"""A directory with the engine's files: their descriptors, and when each may be deleted."""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Final
+
+from respkv.log.damage import LogDamaged
+from respkv.log.files import File, FileSystem, join
+from respkv.steps import Work
+
+RECORDS: Final = "records"
+INDEX: Final = "index"
+ATTACHMENT: Final = "value"
+KINDS: Final = (RECORDS, INDEX, ATTACHMENT)
+
+OPEN_FILES_MAX: Final = 512
+FILE_BYTES_MIN: Final = 4 << 20
+BUFFER_BYTES: Final = 64 << 10
+
+
+class Volume:
+    """What all stores in one directory share: limits, open files and statistics."""
+
+    def __init__(self, fs: FileSystem, directory: str) -> None:
+        self.fs = fs
+        self.directory = directory
+        self.file_bytes_min = FILE_BYTES_MIN  # record files grow with their store
+        self.buffer_bytes = BUFFER_BYTES  # of records that are written together
+        self.open_files_max = OPEN_FILES_MAX
+        # A write has failed, and not for lack of space. Appending never raises, so the owner checks.
+        self.failure: OSError | None = None
+        self.written_bytes = 0
+        self.compactions = 0
+        self.compacted_bytes = 0
+        self._open: dict[str, File] = {}
+
+    def path(self, name: str) -> str:
+        """Return the path of a file."""
+        return join(self.directory, name)
+
+    def file(self, name: str, create: bool = False) -> File:
+        """Return an open file, which the next call may close. Threads open their own."""
+        file = self._open.get(name)
+        if file is None:
+            if len(self._open) >= self.open_files_max:
+                self.close(next(iter(self._open)))
+            file = self._open[name] = self.fs.open(self.path(name), create)
+        return file
+
+    def close(self, name: str) -> None:
+        """Close a file, if it is open."""
+        file = self._open.pop(name, None)
+        if file is not None:
+            file.close()
+
+    def close_all(self) -> None:
+        """Close all files; they are opened again when needed."""
+        for name in list(self._open):
+            self.close(name)
+
+
+class FileSet:
+    """The files of one owner, which its stores and checkpoints hold. The others are obsolete.
+
+    Names are random and never reused, so a file of another node or time is never taken for one.
+    """
+
+    def __init__(self, volume: Volume, owner: int) -> None:
+        self.volume = volume
+        self.owner = owner
+        self.obsolete: list[str] = []
+        self.on_damage: Callable[[LogDamaged], None] | None = None  # called before a read raises
+        self._holds: dict[str, int] = {}
+        self._manifests: dict[str, list[str]] = {}
+
+    def new_name(self, kind: str) -> str:
+        """Return the name for a new file, which the caller holds."""
+        name = f"{kind}-{self.owner}-{self.volume.fs.random_salt():016x}"
+        self.hold([name])
+        return name
+
+    def hold(self, names: Iterable[str]) -> None:
+        """Keep files until a matching `release`."""
+        for name in names:
+            self._holds[name] = self._holds.get(name, 0) + 1
+
+    def release(self, names: Iterable[str]) -> None:
+        """Undo one `hold`."""
+        for name in names:
+            self._holds[name] -= 1
+            if not self._holds[name]:
+                del self._holds[name]
+                self.obsolete.append(name)
+
+    def manifests(self) -> list[str]:
+        """Return the names of the manifests that were opened or written, and not removed."""
+        return list(self._manifests)
+
+    def add_manifest(self, manifest: str, names: list[str]) -> None:
+        """Hold the files of a manifest, and no longer those of one that it has replaced."""
+        self.hold(names)
+        self.release(self._manifests.get(manifest, []))
+        self._manifests[manifest] = names
+
+    def files_of(self, manifest: str) -> list[str]:
+        """Return the files that are held for a manifest."""
+        return self._manifests.get(manifest, [])
+
+    def remove_manifest(self, manifest: str) -> None:
+        """Delete a checkpoint. After a power loss its manifest may be back, without its files."""
+        self.volume.fs.remove(self.volume.path(manifest))
+        self.release(self._manifests.pop(manifest, []))
+
+    def find_obsolete(self) -> None:
+        """Mark the files of earlier processes as obsolete, unless they are held by now."""
+        names = self.volume.fs.names(self.volume.directory)
+        self.obsolete = [
+            name for name in names if owner_of(name) == self.owner and name not in self._holds
+        ]
+
+    def deleting(self) -> Work[None]:
+        """Delete the obsolete files."""
+        while self.obsolete:
+            name = self.obsolete.pop()
+            self.volume.close(name)
+            yield partial(self.volume.fs.remove, self.volume.path(name))
+
+
+def owner_of(name: str) -> int | None:
+    """Return the owner of one of the engine's files; None for any other name."""
+    words = name.split("-")
+    is_ours = len(words) == 3 and words[0] in KINDS and words[1].isdecimal() and len(words[2]) == 16
+    return int(words[1]) if is_ours else None
