@@ -7,6 +7,7 @@ from respkv.clock import SeededRng
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
+from respkv.node.backup.service import BackupService
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.node import Node
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
@@ -146,6 +147,9 @@ class Host(Runtime):
         host: Any = self  # implements the parts of `NodeRuntime` that the node uses
         self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()
+        self.node.backups = BackupService(
+            self.config, self.disk, DIRECTORY, self, self.node.replicas
+        )
         self.node.snapshots = SnapshotScheduler(self.config, host, self.node.snapshot_managers)
         self.node.long_replies = SimulatedStreamedReplies(self)
 

@@ -5,8 +5,7 @@ import errno
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.node.backup.service import BackupService
-from respkv.simulation.host import DIRECTORY, PORT_BASE
+from respkv.simulation.host import PORT_BASE
 from respkv.simulation.loop import VirtualLoop
 from respkv.simulation.machine import Machine
 from respkv.simulation.machines import Machines, addresses_of
@@ -102,9 +101,7 @@ class ScenarioCluster(Machines[Machine]):
     def node_joined(self, node: Machine) -> None:
         """Set up the parts of a node that only client commands need."""
         super().node_joined(node)
-        inside = node.node
-        inside.backups = BackupService(node.config, node.disk, DIRECTORY, node, inside.replicas)
-        inside.tracking.update_watching()
+        node.node.tracking.update_watching()
 
     def node_died(self, node: Machine, power_loss: bool) -> None:
         """Reset the node's client connections, and schedule its restart."""

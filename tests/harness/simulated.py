@@ -23,7 +23,7 @@ from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import Machines, addresses_of
 from respkv.simulation.peers import Frame
-from respkv.simulation.stage import FIRST_CLIENT_PORT, NoSnapshots
+from respkv.simulation.stage import FIRST_CLIENT_PORT
 from respkv.simulation.world import MILLISECOND, World
 from tests.harness.cluster import Cluster, Node, ReplicatedCluster
 from tests.harness.sockets import Task, VirtualSocket, connection_class
@@ -121,7 +121,6 @@ class _Network(Machines[_Machine]):
 
     def node_joined(self, node: _Machine) -> None:
         super().node_joined(node)
-        node.node.snapshots = NoSnapshots(node)
         node.node.tracking.update_watching()
 
     def node_died(self, node: _Machine, power_loss: bool) -> None:

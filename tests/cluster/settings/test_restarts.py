@@ -117,7 +117,7 @@ def test_snapshots_keep_the_options() -> None:
         leader = cluster.leader()
         assert call(leader, "CONFIG SET timeout 200") == b"OK"
         for node in cluster.nodes:
-            node.machine.log_bytes_between_snapshots = 16 << 10
+            node.machine.config.set("snapshot-log-bytes", "16kb", "test")
         for _ in range(8):
             assert leader.call("SET", "key", "x" * 8000) == b"OK"
             cluster.advance(0.2)
