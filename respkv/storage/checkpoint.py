@@ -140,7 +140,7 @@ class Checkpoint:
             )
             yield sync_directory
             volume.fs.rename(volume.path(name + ".new"), volume.path(name))
-        except OSError:
+        except (OSError, GeneratorExit):
             with suppress(OSError):
                 volume.fs.remove(volume.path(name + ".new"))
             raise

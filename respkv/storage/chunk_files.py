@@ -4,11 +4,12 @@ from collections.abc import Generator, Iterable
 from contextlib import closing
 from functools import partial
 from typing import Final
+from zlib import crc32
 
 from respkv.log.chunks import frame_chunks, read_chunks
 from respkv.log.damage import LogDamaged
 from respkv.steps import Work
-from respkv.storage.volume import Volume
+from respkv.storage.volume import Volume, owner_of
 
 SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 
@@ -49,19 +50,27 @@ def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
         raise LogDamaged(path, 0, "the file is missing") from None
     with closing(file):
         end = file.size()  # a damaged size must not allocate gigabytes
-        yield from read_chunks(lambda at, size: file.read_at(at, min(size, end - at)), path, 0)
+        yield from read_chunks(
+            lambda at, size: file.read_at(at, min(size, end - at)), path, 0, _salt(name)
+        )
+
+
+def _salt(name: str) -> int:
+    """Tie a file to its name. A manifest or a snapshot is renamed, and states its name instead."""
+    return 0 if owner_of(name) is None else crc32(name.encode())
 
 
 class _Writer:
     def __init__(self, volume: Volume, name: str, head: bytes) -> None:
         self._head = head
+        self._salt = _salt(name)
         self.size = 0
         self._fs = volume.fs
         self._path = volume.path(name)
 
     def append(self, chunks: list[bytes]) -> None:
         head = b"" if self.size else self._head
-        data = head + frame_chunks(self.size + len(head), chunks)
+        data = head + frame_chunks(self.size + len(head), chunks, self._salt)
         with closing(self._fs.open(self._path, create=not self.size)) as file:
             file.write_at(self.size, data)
             file.datasync()

@@ -39,9 +39,14 @@ def compacting(
     Raises:
         RecordDamaged: a live record is damaged; it is not copied.
     """
+    store.records.end_file()  # now: a table that is added before the first step must not use it
+    return _compacting(store, tables, list(store.records.files.values()), copied_max, ratio)
+
+
+def _compacting(
+    store: Store, tables: list[Table], files: list[RecordFile], copied_max: int, ratio: float
+) -> Work[None]:
     records = store.records
-    records.end_file()
-    files = list(records.files.values())
     live = [0] * (max(records.files, default=0) + 1)
     for table in tables:
         end = table.count

@@ -307,8 +307,9 @@ class Cache:
         else:
             size = memory_size(value)
             is_preloaded = needs_preloading(value, size)
+            if is_preloaded:
+                self.resize(cached)  # pins it: eviction does not examine a clean value
             if is_preloaded and needs_attachment(value, size):
-                self.resize(cached)  # pins it
                 name = self._attach(key, value)
                 kind, payload = ATTACHED, size.to_bytes(WEIGHT_BYTES, "little") + name.encode()
             else:

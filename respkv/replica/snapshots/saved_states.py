@@ -124,9 +124,11 @@ class SavedStates:
                 self._digest = yield from exporting(self.file_set, state, target)
             else:
                 self._has_child = True
+                self.file_set.hold(manifest.files())  # a running checkpoint may replace it
                 in_child(state, target, self._child_ended)
                 while self._has_child:
                     yield PAUSED
+                self.file_set.release(manifest.files())
             if target and self._digest:
                 fs.rename(path(target), path(state.name))
                 self.snapshot_used_ms = self._runtime.monotonic_ms()
