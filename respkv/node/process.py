@@ -127,7 +127,7 @@ class Process:
         )
         node.users.hash_logins.use_token(secrets.token_hex(32))
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
-        node.backups = BackupService(config, fs, self._directory, self._runtime, node.replicas)
+        node.backups = BackupService(config, self._runtime, node.replicas, node.snapshot_managers)
         node.snapshots = SnapshotScheduler(config, self._runtime, node.snapshot_managers)
         storage.before_truncating = node.backups.keeping
         storage.export_in_child = ExportProcesses(storage.volume, self.spawn, node.snapshots).export

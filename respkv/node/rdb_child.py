@@ -1,6 +1,6 @@
-"""The child process that converts the newest snapshot to an RDB file, for `redis-cli --rdb`.
+"""The child process that converts a checkpoint to an RDB file, for `redis-cli --rdb`.
 
-python -m respkv.node.rdb_child SERVER_PID DIR keys|functions > FILE, which must be readable too
+python -m respkv.node.rdb_child SERVER_PID DIR CHECKPOINT keys|functions > FILE, which must be readable
 """
 
 import gc
@@ -8,19 +8,23 @@ import os
 import sys
 
 import respkv.commands  # noqa: F401 - registers the value types
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.snapshots.rdb_writer import REDIS, RdbWriter
-from respkv.keyspace.snapshots.state import load_state
+from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
-from respkv.log.snapshot import read_snapshot, snapshots
+from respkv.log.snapshot import SnapshotName
+from respkv.replica.snapshots.saved_states import loading_state
+from respkv.steps import complete
+from respkv.storage.volume import FileSet, Volume
 from respkv.system import system
 
 
-def main(server: str, directory: str, content: str) -> None:
+def main(server: str, directory: str, name: str, content: str) -> None:
     """Write the file; exit early if the server is gone."""
     gc.disable()
     system.volunteer_for_oom_kill()
-    fs = RealFileSystem()
-    keyspace = load_state(read_snapshot(fs, directory, snapshots(fs, directory, 0)[-1].name))
+    backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
+    keyspace = complete(loading_state(backing, SnapshotName(name), 1))
     with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
         writer = RdbWriter(file, REDIS)
         writer.add_libraries(keyspace)
@@ -33,4 +37,7 @@ def main(server: str, directory: str, content: str) -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    try:
+        main(*sys.argv[1:])
+    except (LogDamaged, OSError) as error:
+        sys.exit(f"the RDB file for a client failed: {error}")

@@ -1,4 +1,4 @@
-"""Answers the SYNC of `redis-cli --rdb`: takes a snapshot, converts it, and sends the file."""
+"""Answers the SYNC of `redis-cli --rdb`: takes a checkpoint, converts it, and sends the file."""
 
 import asyncio
 import logging
@@ -31,6 +31,7 @@ async def send_rdb(session: Connection) -> None:
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
             await _convert(session, file)
             await _send(session, file)
+            await asyncio.to_thread(file.close)  # this frees its space
     except OSError as error:
         logger.error("the RDB file for a client failed: %s", error)
         session.abort()
@@ -49,8 +50,23 @@ async def _succeeds(start: Callable[[Callable[[bool], None]], None]) -> bool:
 
 
 async def _convert(session: Connection, file: IO[bytes]) -> None:
-    arguments = str(os.getpid()), str(session.node.config["dir"]), session.rdb_content
-    command = [*run_module("respkv.node.rdb_child"), *arguments]
+    saved = session.node.backups.saved_states(0)
+    if saved is None:
+        raise CommandError(b"TRYAGAIN this node has no replica")
+    state, files = saved.base, saved.file_set.files_of(saved.base.checkpoint)
+    saved.pinned.append(state.index)
+    saved.file_set.hold(files)  # a running checkpoint may replace the manifest
+    try:
+        await _run_child(
+            file, str(session.node.config["dir"]), state.checkpoint, session.rdb_content
+        )
+    finally:
+        saved.file_set.release(files)
+        saved.unpin(state.index)
+
+
+async def _run_child(file: IO[bytes], *arguments: str) -> None:
+    command = [*run_module("respkv.node.rdb_child"), str(os.getpid()), *arguments]
     with system.start_child(command, stdin=subprocess.DEVNULL, stdout=file) as process:
         try:
             status = await asyncio.to_thread(process.wait)

@@ -27,7 +27,9 @@ class NodeStorage:
         self.waits_for_lagging = False
         self.export_in_child: ChildExport | None = None
         # These get a partition and the index of its checkpoint.
-        self.before_truncating: Callable[[int, int], Iterable[int]] = lambda *_: ()
+        self.before_truncating: Callable[[int, int], Iterable[int | Callable[[], None]]] = (
+            lambda *_: ()
+        )
         self.on_digest_begun: Callable[[int, int], None] = lambda *_: None
         self.on_digest: Callable[[int, int, str], None] = lambda *_: None
         self._has_new_format = False

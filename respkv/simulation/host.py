@@ -148,7 +148,7 @@ class Host(Runtime):
         self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()
         self.node.backups = BackupService(
-            self.config, self.disk, DIRECTORY, self, self.node.replicas
+            self.config, host, self.node.replicas, self.node.snapshot_managers
         )
         self.node.snapshots = SnapshotScheduler(self.config, host, self.node.snapshot_managers)
         self.node.long_replies = SimulatedStreamedReplies(self)

@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import Final
 
 from respkv.backup.capture.nodes import Nodes
-from respkv.backup.capture.recorder import Discontinuity, Recorder, Retrier
+from respkv.backup.capture.recorder import Discontinuity, DownloadFailed, Recorder, Retrier
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
@@ -82,10 +82,13 @@ def take_base(store: Store, nodes: Nodes, previous: Head | None, retrier: Retrie
                 recorder.copy_base(status["partitions"], retrier, bar.update)
         except Discontinuity as discontinuity:
             problem = str(discontinuity)
+            if not isinstance(discontinuity, DownloadFailed):
+                problem += "; raise backup-keep-bytes"
+            retrier.progressed()
         except BaseException:
             recorder.discard()
             raise
         else:
             return recorder
     recorder.discard()
-    raise BackupError(f"the base could not be completed: {problem}; raise backup-keep-bytes")
+    raise BackupError(f"the base could not be completed: {problem}")

@@ -28,6 +28,7 @@ class NodeLink:
 
     def __init__(self, target: Target) -> None:
         self.address = f"{target.host}:{target.port}"
+        self.failed_downloads = 0
         self._target = target.with_timeout(SOCKET_SECONDS)
         self._client: RespClient | None = None
         self._thread = ThreadPoolExecutor(1)

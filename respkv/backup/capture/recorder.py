@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Final
 from zlib import crc32
@@ -10,7 +10,7 @@ from zlib import crc32
 from respkv.admin.formatting import number_ranges
 from respkv.backup import generation
 from respkv.backup.capture.nodes import Nodes, Poll, ReplicaStatus
-from respkv.backup.capture.remote_snapshot import RemoteSnapshot, SnapshotGone
+from respkv.backup.capture.remote_snapshot import RemoteSnapshot, SnapshotGone, request_base
 from respkv.backup.errors import BackupError
 from respkv.backup.generation import Head, LogHeader
 from respkv.backup.log_range import LogRange, changes_clock, position_of, start_of
@@ -24,6 +24,7 @@ OBJECT_BYTES: Final = 4 << 20  # an object is written once its records exceed th
 RETRY_SECONDS: Final = 0.1
 BASE_HOLD_SECONDS: Final = 300  # how long nodes keep the log for a base whose tool has died
 FETCH_SECONDS: Final = 1.0  # of one partition in one round, so that a backlog starves no other
+KEEP_UP_SECONDS: Final = 2.5  # a long download alternates with the log in turns of this length
 
 
 class Discontinuity(Exception):
@@ -41,6 +42,10 @@ class RolledBack(Discontinuity):
         super().__init__(
             f"the log of partition {partition} was rolled back, and no longer continues the backup"
         )
+
+
+class DownloadFailed(Discontinuity):
+    """A snapshot cannot be completed, and the entries that are stored follow no other one."""
 
 
 class Unavailable(BackupError):
@@ -66,6 +71,10 @@ class Retrier:
             Cancelled: `stop` is set.
         """
         self._progress_at = time.monotonic()
+        self.check_stop()
+
+    def check_stop(self) -> None:
+        """Raise `Cancelled` if `stop` is set."""
         if self._stop.is_set():
             raise Cancelled
 
@@ -115,7 +124,7 @@ class Recorder:
             retrier.progressed()
 
         for partition in range(count):
-            while not self._copy_snapshot(partition, progressed):
+            while not self._copy_snapshot(partition, retrier, progressed):
                 retrier.wait(self.problem)
             self.advance()
             progressed()
@@ -123,52 +132,68 @@ class Recorder:
         progressed()
         self.head.base_bytes = self.head.total_bytes
 
-    def _copy_snapshot(self, partition: int, progressed: Callable[[], None]) -> bool:
+    def _copy_snapshot(
+        self, partition: int, retrier: Retrier, progressed: Callable[[], None]
+    ) -> bool:
         """Copy the newest snapshot that can be read; return False if there is none now."""
         poll = self.nodes.poll()
         self.problem = _leaderless([partition], poll)
         replicas = poll.replicas[partition] if poll.confirmed(partition) else []
-        for replica in sorted(replicas, key=lambda each: -each.snapshot_index):
+        for replica in sorted(replicas, key=_preference):
             try:
-                self._download(replica, progressed)
+                self._download(replica, retrier, progressed)
             except (SnapshotGone, Refused, Unreachable) as error:
                 self.problem = str(error) or "the snapshots change faster than they can be opened"
             except LogDamaged as damage:
                 self.problem = f"{damage.file} is damaged at byte {damage.offset}: {damage.why}"
             else:
                 return True
+            replica.node.link.failed_downloads += 1
+            if any([each.last != each.base for each in self.head.ranges[partition:]]):
+                raise DownloadFailed(self.problem)
+            del self.head.ranges[partition:]
+            self._complete_ms.pop(partition, None)
         return False
 
-    def _download(self, replica: ReplicaStatus, progressed: Callable[[], None]) -> None:
-        hold = (*self._hold("base", BASE_HOLD_SECONDS), replica.partition, replica.snapshot_index)
+    def _download(
+        self, replica: ReplicaStatus, retrier: Retrier, progressed: Callable[[], None]
+    ) -> None:
+        head, index = self.head, replica.snapshot_index
+        hold = (*self._hold("base", BASE_HOLD_SECONDS), replica.partition, index)
         self.nodes.broadcast(*hold)
         replica.node.link.submit(*hold).result()  # this node must have it before its next snapshot
-        head, log_range = self.head, LogRange()
-        sizes: list[int] = []
-        chunks: list[bytes] = []
-        buffered = crc = 0
+        announced = request_base(replica, f"base-{head.backup_id}")
+        if announced is not None:
+            head.ranges.append(announced)
+            index = announced.base.entry
+        kept_up_at = time.monotonic()
 
-        def store_part() -> None:
-            name = generation.snapshot_name(head.number, replica.partition, len(sizes) + 1)
-            sizes.append(write_object(self._store, name, chunks))
-            head.total_bytes += sizes[-1]
-            chunks.clear()
-            self.nodes.broadcast(*hold)
-            progressed()
+        def keep_up() -> None:
+            """Store the log meanwhile: in minutes, it could outgrow `backup-keep-bytes`."""
+            nonlocal kept_up_at
+            retrier.check_stop()
+            if announced is None:
+                self.nodes.broadcast(*hold)
+            elif time.monotonic() > kept_up_at + KEEP_UP_SECONDS:
+                deadline = time.monotonic() + KEEP_UP_SECONDS
+                while not (self.advance() or self.problem) and time.monotonic() < deadline:
+                    pass
+                kept_up_at = time.monotonic()
 
-        if replica.snapshot_index:
-            snapshot = RemoteSnapshot(replica)
-            for number, chunk in enumerate(snapshot.chunks()):
-                log_range.add_snapshot_chunk(snapshot.name.index, snapshot.name.term, chunk, number)
-                chunks.append(chunk)
-                buffered, crc = buffered + len(chunk), crc32(chunk, crc)
-                if buffered >= OBJECT_BYTES:
-                    store_part()
-                    buffered = 0
-            if chunks:
-                store_part()
-        head.ranges.append(log_range)
-        head.snapshot_parts.append(len(sizes))
+        log_range, parts, crc = LogRange(), 0, 0
+        if index:
+            snapshot = RemoteSnapshot(replica, index, keep_up)
+            for chunks in _parts(snapshot, log_range):
+                parts += 1
+                name = generation.snapshot_name(head.number, replica.partition, parts)
+                head.total_bytes += write_object(self._store, name, chunks)
+                for chunk in chunks:
+                    crc = crc32(chunk, crc)
+                keep_up()
+                progressed()
+        if announced is None:
+            head.ranges.append(log_range)
+        head.snapshot_parts.append(parts)
         head.snapshot_crcs.append(crc)
 
     # --- the log -----------------------------------------------------------------------------
@@ -336,6 +361,25 @@ class Recorder:
         pairs = [(number, each.last.entry) for number, each in enumerate(self.head.ranges)]
         name = f"{kind}-{self.head.backup_id}"
         return ("HOLD", name, seconds, *[word for pair in pairs for word in pair])
+
+
+def _preference(replica: ReplicaStatus) -> tuple[int, int]:
+    return replica.node.link.failed_downloads, -replica.snapshot_index
+
+
+def _parts(snapshot: RemoteSnapshot, log_range: LogRange) -> Iterator[list[bytes]]:
+    """Yield the chunks of each object of a snapshot, and note them in `log_range`."""
+    chunks: list[bytes] = []
+    size = 0
+    for number, chunk in enumerate(snapshot.chunks()):
+        log_range.add_snapshot_chunk(snapshot.name.index, snapshot.name.term, chunk, number)
+        chunks.append(chunk)
+        size += len(chunk)
+        if size >= OBJECT_BYTES:
+            yield chunks
+            chunks, size = [], 0
+    if chunks:
+        yield chunks
 
 
 def _leaderless(partitions: list[int], poll: Poll) -> str:

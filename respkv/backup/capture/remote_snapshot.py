@@ -1,24 +1,45 @@
 """Downloads a snapshot file from a node, and verifies its checksums on the way."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from respkv.backup.capture.nodes import ReplicaStatus
+from respkv.backup.log_range import LogRange, Position
 from respkv.log.snapshot import SnapshotName, read_snapshot_chunks, read_snapshot_head
+from respkv.remote.client import Refused
+from respkv.remote.refusals import code_of
 
 
 class SnapshotGone(Exception):
-    """A newer snapshot replaced the one that was about to be downloaded."""
+    """A newer state replaced the one that was about to be downloaded."""
+
+
+def request_base(replica: ReplicaStatus, hold: str) -> LogRange | None:
+    """Have a node export its newest state, and hold the entries after it; None if it runs 0.3.0.
+
+    Raises:
+        Refused, Unreachable: the node cannot do that now.
+    """
+    try:
+        *position, offset_ms = replica.node.link.submit("BASE", hold, replica.partition).result()
+    except Refused as refusal:
+        if str(refusal).startswith("ERR syntax"):
+            return None
+        raise
+    base = Position(*position)
+    return LogRange(base, base, offset_ms, base.time_ms)
 
 
 class RemoteSnapshot:
-    """A replica's current snapshot.
+    """A replica's snapshot at an index. `waiting` is called while the node is still writing it.
 
     Raises:
         SnapshotGone, Refused, Unreachable: the node no longer serves it.
         LogDamaged: the node's file is damaged.
     """
 
-    def __init__(self, replica: ReplicaStatus) -> None:
+    def __init__(self, replica: ReplicaStatus, index: int, waiting: Callable[[], None]) -> None:
+        self._index = index
+        self._waiting = waiting
         self._replica = replica
         self._buffer = b""
         self._buffer_at = 0  # the file offset of the buffer
@@ -42,11 +63,17 @@ class RemoteSnapshot:
         return self._buffer[start : start + size]
 
     def _download(self, offset: int) -> bytes:
-        replica = self._replica
-        request = replica.node.link.submit(
-            "SNAPSHOT", replica.partition, replica.snapshot_index, offset
-        )
-        piece: bytes | None = request.result()
+        link, partition = self._replica.node.link, self._replica.partition
+        while True:
+            try:
+                piece: bytes | None = link.submit(
+                    "SNAPSHOT", partition, self._index, offset
+                ).result()
+                break
+            except Refused as refusal:
+                if code_of(refusal) != "EXPORTING":
+                    raise
+            self._waiting()
         if piece is None:
             raise SnapshotGone
         return piece

@@ -1,13 +1,15 @@
 """Reads the entries that a replica has applied, from Raft's cache or from the WAL."""
 
 from contextlib import closing
+from itertools import islice
 
 from respkv.entry import NOOP, Entry
-from respkv.keyspace.snapshots.chunk_format import read_header
+from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_header
 from respkv.log.entry_index import READ_ENTRIES_MAX
-from respkv.log.files import FileSystem
-from respkv.log.snapshot import read_snapshot, snapshots
+from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.replica.replica import Replica
+from respkv.storage.manifest import owner_chunks
+from respkv.storage.volume import Volume
 
 
 def applied_entries(replica: Replica, first: int, last: int) -> list[Entry]:
@@ -33,19 +35,35 @@ def applied_entries(replica: Replica, first: int, last: int) -> list[Entry]:
     return [entry.without_payload() if entry.index in skipped else entry for entry in entries]
 
 
-def anchor_at(fs: FileSystem, directory: str, replica: Replica, index: int) -> Entry | None:
+def anchor_at(replica: Replica, index: int) -> Entry | None:
     """Return an entry with the term and time of an applied index; None if they are not known.
 
     Raises:
-        LogDamaged: the entry or the snapshot is damaged.
+        LogDamaged: the entry or the saved state is damaged.
     """
     if index == 0:
         return Entry(0, 0, 0, b"", NOOP)
     for entry in applied_entries(replica, index, index):
         return entry
-    for snapshot in snapshots(fs, directory, replica.partition):
-        if snapshot.index == index:
-            with closing(read_snapshot(fs, directory, snapshot.name)) as chunks:
-                time_ms = read_header(next(chunks))[0]
-            return Entry(snapshot.term, index, time_ms, b"", NOOP)
+    volume = replica.store.volume
+    for find in (checkpoints, snapshots):
+        for state in find(volume.fs, volume.directory, replica.partition):
+            if state.index == index:
+                return Entry(state.term, index, clock_of(volume, state)[0], b"", NOOP)
     return None
+
+
+def clock_of(volume: Volume, state: SnapshotName) -> tuple[int, int]:
+    """Return a saved state's log time, and the offset of Unix time from it, in milliseconds.
+
+    Raises:
+        LogDamaged: the state is damaged.
+    """
+    if state.checkpoint in volume.fs.names(volume.directory):
+        chunks, offset_at = owner_chunks(volume, state.checkpoint), 2
+    else:
+        chunks, offset_at = read_snapshot(volume.fs, volume.directory, state.name), 1
+    with closing(chunks):
+        header, *others = islice(chunks, offset_at + 1)
+    has_offset = others and others[-1][:1] == b"O"
+    return read_header(header)[0], read_clock_offset(others[-1]) if has_offset else 0

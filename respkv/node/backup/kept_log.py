@@ -1,4 +1,4 @@
-"""The files `backup-log-*`: entries that a snapshot has replaced before a backup stored them.
+"""The files `backup-log-*`: entries that a checkpoint has replaced before a backup stored them.
 
 Each file is one entry block. The files are not part of the WAL: recovery never reads them, and they
 are not synced. A file that a power loss has damaged counts as missing.
@@ -6,11 +6,13 @@ are not synced. A file that a power loss has damaged counts as missing.
 
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from respkv.entry import Entry
 from respkv.log.entry_block import is_intact, pack_block
 from respkv.log.files import FileSystem, join
+from respkv.steps import Work
 
 PREFIX: Final = "backup-log-"
 
@@ -34,6 +36,7 @@ class KeptLog:
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.sizes: dict[KeptFile, int] = {}
+        self.obsolete: dict[KeptFile, int] = {}  # the same for the files that await `deleting`
         self._fs = fs
         self._directory = directory
 
@@ -50,21 +53,30 @@ class KeptLog:
         """Return the size of all files."""
         return sum(self.sizes.values())
 
-    def add(self, partition: int, entries: list[Entry]) -> None:
+    def adding(self, partition: int, entries: list[Entry]) -> Work[None]:
         """Write a file with `entries[1:]`, anchored at `entries[0]`.
 
         Raises:
-            OSError: the file cannot be written; nothing is left of it.
+            OSError: the file cannot be written.
         """
         kept = KeptFile(partition, entries[0].index, entries[-1].index)
         block = pack_block(partition, entries)
+        self.obsolete.pop(kept, None)
         try:
-            with closing(self._fs.open(self._path(kept.name), create=True)) as file:
-                file.write_at(0, block)
-        except OSError:
-            self.remove(kept)
+            yield partial(self._write, kept, block)
+        except BaseException:  # also if the checkpoint is abandoned
+            self.obsolete[kept] = 0
             raise
         self.sizes[kept] = len(block)
+
+    def last_index(self, partition: int, after: int) -> int:
+        """Return the index up to which all entries after `after` are kept."""
+        for start, last in sorted(
+            [(at.after, at.last) for at in self.sizes if at.partition == partition]
+        ):
+            if start <= after < last:
+                after = last
+        return after
 
     def block_after(self, partition: int, index: int) -> bytes | None:
         """Return an intact block that holds the entry after `index`, or None."""
@@ -77,10 +89,19 @@ class KeptLog:
         return None
 
     def remove(self, kept: KeptFile) -> None:
-        """Delete a file."""
-        self.sizes.pop(kept, None)
-        with suppress(OSError):
-            self._fs.remove(self._path(kept.name))
+        """Mark a file as obsolete."""
+        self.obsolete[kept] = self.sizes.pop(kept)
+
+    def deleting(self) -> Work[None]:
+        """Delete the obsolete files."""
+        while self.obsolete:
+            kept, _ = self.obsolete.popitem()
+            with suppress(OSError):
+                yield partial(self._fs.remove, self._path(kept.name))
+
+    def _write(self, kept: KeptFile, block: bytes) -> None:
+        with closing(self._fs.open(self._path(kept.name), create=True)) as file:
+            file.write_at(0, block)
 
     def _path(self, name: str) -> str:
         return join(self._directory, name)

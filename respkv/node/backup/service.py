@@ -1,7 +1,7 @@
 """Serves a node's snapshots and entries to the backup tool, and keeps the entries it still needs.
 
-Backups never delay a snapshot or the recycling of WAL segments. Instead, the held entries that a
-snapshot is about to replace are copied to the kept log. Holds that would need more than
+Backups never delay a checkpoint or the recycling of WAL segments. Instead, the held entries that a
+checkpoint is about to replace are copied to the kept log. Holds that would need more than
 `backup-keep-bytes`, or the disk space of the WAL, are dropped, and the tool records a gap.
 """
 
@@ -9,18 +9,21 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from respkv.clock import Clock
 from respkv.config import Config
 from respkv.entry import Entry
+from respkv.errors import CommandError
 from respkv.log.entry_block import pack_block
-from respkv.log.files import FileSystem
-from respkv.log.snapshot import SnapshotFile, snapshots
 from respkv.log.wal import SEGMENT_BYTES
-from respkv.node.backup.applied_log import anchor_at, applied_entries
+from respkv.node.backup.applied_log import anchor_at, applied_entries, clock_of
 from respkv.node.backup.kept_log import KeptLog
 from respkv.node.backup.state import BackupState, Hold, read_state, write_state
+from respkv.node.backup.transfers import Transfer
 from respkv.replica.replica import Replica
-from respkv.steps import Steps, finish
+from respkv.replica.runtime import Runtime
+from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.replica.snapshots.saved_states import SavedStates
+from respkv.steps import Steps, Work, finish
 
 logger = logging.getLogger("respkv")
 
@@ -29,7 +32,8 @@ KEPT_FILE_BYTES: Final = 4 << 20
 ENTRY_COST_BYTES: Final = (
     256  # counted for each entry, so that many small ones are a full reply too
 )
-OPEN_SNAPSHOT_MS: Final = 60_000  # how long an unread snapshot stays open after its replacement
+EXPORTS_MAX: Final = 4  # of one partition, running or queued
+EXPORT_HOLD_SECONDS: Final = 30
 RESERVED_BYTES: Final = 16 * SEGMENT_BYTES  # free disk space that the kept log leaves to the WAL
 
 
@@ -39,22 +43,23 @@ class BackupService:
     def __init__(
         self,
         config: Config,
-        fs: FileSystem,
-        directory: str,
-        clock: Clock,
+        runtime: Runtime,
         replicas: Callable[[], list[Replica]],
+        managers: Callable[[], list[SnapshotManager]],
     ) -> None:
         self.state = BackupState()
-        self.is_sending_rdb = False  # one at a time: each needs a copy of the data in memory
+        self.is_sending_rdb = False  # one at a time: each needs a process, and a copy on disk
         self._config = config
-        self._fs = fs
-        self._directory = directory
-        self._clock = clock
+        self._fs = runtime.storage.volume.fs
+        self._directory = runtime.storage.volume.directory
+        self._runtime = runtime
         self._replicas = replicas
-        self._kept = KeptLog(fs, directory)
+        self._managers = managers
+        self._kept = KeptLog(self._fs, self._directory)
+        self._deletion = Job(runtime)
         self._written = self.state.encode()
-        # Snapshots in transfer, with the time of their last read; by partition and index.
-        self._open: dict[tuple[int, int], tuple[SnapshotFile, int]] = {}
+        self._transfers: dict[tuple[int, int], Transfer] = {}  # by partition and index
+        self._offered: dict[int, Transfer] = {}  # by partition; see `offered_index`
 
     def load(self) -> None:
         """Read what the previous process left."""
@@ -65,6 +70,10 @@ class BackupService:
     def replica(self, partition: int) -> Replica | None:
         """Return the local replica of a partition, or None."""
         return next((each for each in self._replicas() if each.partition == partition), None)
+
+    def saved_states(self, partition: int) -> SavedStates | None:
+        """Return the saved states of a partition's local replica, or None."""
+        return next((each.saved for each in self._managers() if each.partition == partition), None)
 
     # --- serving -----------------------------------------------------------------------------
 
@@ -91,26 +100,74 @@ class BackupService:
             return pack_block(replica.partition, entries)
         return self._kept.block_after(replica.partition, index)
 
-    def read_snapshot(self, partition: int, index: int, offset: int) -> bytes | None:
-        """Return a piece of a snapshot file, empty at its end; None if the file is gone.
+    def begin_base(self, partition: int, name: str) -> list[int]:
+        """Export the newest saved state, and add the entries after it to an existing hold.
 
-        The file stays open between calls, so a transfer survives the next snapshot.
+        Returns the state's index, term, log time and clock offset.
+
+        Raises:
+            CommandError: that is not possible now.
+            LogDamaged: the state is damaged.
         """
-        file, _ = self._open.pop((partition, index), (None, 0))
-        if file is None:
-            found = snapshots(self._fs, self._directory, partition)
-            name = next((each for each in found if each.index == index), None)
-            if name is None:
-                return None
-            file = SnapshotFile(self._fs, self._directory, name)
-        self._open[partition, index] = file, self._clock.monotonic_ms()
-        return file.read_at(offset, REPLY_BYTES) if offset < file.size else b""
+        replica, saved = self.replica(partition), self.saved_states(partition)
+        if (
+            replica is None
+            or saved is None
+            or replica.awaits_record
+            or name not in self.state.holds
+        ):
+            raise CommandError(b"TRYAGAIN this node lacks the partition's state, or the hold")
+        state, clock = saved.base, (0, 0)
+        if state.index:
+            clock = clock_of(replica.store.volume, state)
+            self._begin_transfer(saved)
+        self.state.holds[name].stored[partition] = state.index
+        return [state.index, state.term, *clock]
+
+    def transfer(self, partition: int, index: int) -> Transfer | None:
+        """Return the transfer of a state; None if the state is gone.
+
+        Raises:
+            CommandError: too many exports are queued.
+        """
+        transfer, saved = self._transfers.get((partition, index)), self.saved_states(partition)
+        if transfer is None and saved is not None and saved.base.index == index > 0:
+            transfer = self._offered[partition] = self._begin_transfer(saved)
+        return transfer
+
+    def offered_index(self, replica: Replica) -> int:
+        """Return the state that the tool of 0.3.0 should download.
+
+        That tool cannot wait for an export, but starts over. So the state that it has asked for
+        stays on offer, as long as the entries after it are kept.
+        """
+        transfer = self._offered.get(replica.partition)
+        if transfer is not None and not (transfer.was_read or transfer.has_failed):
+            index = transfer.state.index
+            if self._kept.last_index(replica.partition, index) >= replica.snapshot_index:
+                return index
+        return replica.snapshot_index
+
+    def prolong_offer(self, transfer: Transfer) -> None:
+        """Keep the entries after an offered state, while the tool tries the other replicas."""
+        partition = transfer.state.partition
+        if self._offered.get(partition) is transfer:
+            self.hold(f"export-{partition}", {partition: transfer.state.index}, EXPORT_HOLD_SECONDS)
+
+    def _begin_transfer(self, saved: SavedStates) -> Transfer:
+        key = saved.base.partition, saved.base.index
+        if key not in self._transfers or self._transfers[key].has_failed:
+            queued = [each.is_exporting for at, each in self._transfers.items() if at[0] == key[0]]
+            if sum(queued) >= EXPORTS_MAX:
+                raise CommandError(b"TRYAGAIN this node is writing snapshots for other backups")
+            self._transfers[key] = Transfer(self._runtime, saved)
+        return self._transfers[key]
 
     def _collecting(
         self, replica: Replica, after: int, last: int, bytes_max: int
     ) -> Steps[list[Entry]]:
         """Collect the anchor at `after` and the entries that follow it, up to `last`."""
-        anchor = anchor_at(self._fs, self._directory, replica, after)
+        anchor = anchor_at(replica, after)
         if anchor is None:
             return []
         entries, size = [anchor], 0
@@ -125,7 +182,7 @@ class BackupService:
     def hold(self, name: str, stored: dict[int, int], seconds: int) -> None:
         """Set a hold, which lasts for `seconds` or, with 0, until it is dropped."""
         if stored:
-            expires_ms = self._clock.now_ms() + 1000 * seconds if seconds else 0
+            expires_ms = self._runtime.now_ms() + 1000 * seconds if seconds else 0
             self.state.holds[name] = Hold(stored, expires_ms)
         else:
             self.state.holds.pop(name, None)
@@ -135,22 +192,24 @@ class BackupService:
         self.state = BackupState(self.state.server_id)
         self._trim()
 
-    def keeping(self, partition: int, index: int) -> Steps[None]:
-        """Copy the held entries up to `index` to the kept log, before a snapshot replaces them."""
+    def keeping(self, partition: int, index: int) -> Work[None]:
+        """Copy the held entries up to `index` to the kept log, before a checkpoint replaces them."""
         replica = self.replica(partition)
         if replica is None:
             return
-        after = replica.snapshot_index
-        while (held := self.state.held_index(partition)) is not None and max(after, held) < index:
-            entries = yield from self._collecting(replica, max(after, held), index, KEPT_FILE_BYTES)
+        # Holds may come and go between the steps.
+        while (held := self.state.held_index(partition)) is not None:
+            after = self._kept.last_index(partition, max(held, replica.snapshot_index))
+            if after >= index:
+                return
+            entries = yield from self._collecting(replica, after, index, KEPT_FILE_BYTES)
             if len(entries) < 2:
                 return
             try:
-                self._kept.add(partition, entries)
+                yield from self._kept.adding(partition, entries)
             except OSError as error:
                 logger.warning("the log cannot be kept for backups: %s", error)
                 return
-            after = entries[-1].index
             self._trim()
 
     def _trim(self) -> None:
@@ -160,6 +219,8 @@ class BackupService:
                 held = self.state.held_index(kept.partition)
                 if held is None or held >= kept.last:
                     self._kept.remove(kept)
+            if self._kept.obsolete and not self._deletion.is_running:
+                self._deletion.start(self._kept.deleting(), lambda: True, lambda: None)
             problem = self._exceeded_limit()
             if not problem:
                 return
@@ -173,7 +234,8 @@ class BackupService:
     def _exceeded_limit(self) -> str:
         if self._kept.total_bytes() > self._config["backup-keep-bytes"]:
             return "its log exceeds backup-keep-bytes"
-        if self._kept.sizes and self._fs.free_bytes(self._directory) < RESERVED_BYTES:
+        needed = RESERVED_BYTES - sum(self._kept.obsolete.values())
+        if self._kept.sizes and self._fs.free_bytes(self._directory) < needed:
             return "the disk is nearly full"
         return ""
 
@@ -186,12 +248,12 @@ class BackupService:
 
     def tick(self) -> None:
         """Expire holds and idle transfers, and trim the kept log; call about once a second."""
-        self.state.expire(self._clock.now_ms())
+        self.state.expire(self._runtime.now_ms())
         self._trim()
-        for key, (file, read_ms) in list(self._open.items()):
-            if self._clock.monotonic_ms() - read_ms > OPEN_SNAPSHOT_MS:
-                del self._open[key]
-                file.close()
+        for key, transfer in list(self._transfers.items()):
+            if transfer.is_idle:
+                self._transfers.pop(key).close()
+        self._offered = {at: each for at, each in self._offered.items() if not each.is_idle}
 
     def unwritten_state(self) -> bytes | None:
         """Return the encoded state for `write`, or None if the file is current."""
@@ -208,7 +270,7 @@ class BackupService:
 
     def info_fields(self) -> dict[str, object]:
         """Return the INFO fields about backups. An age of -1 means that there was none."""
-        now_ms = self._clock.now_ms()
+        now_ms = self._runtime.now_ms()
 
         def age(time_ms: int) -> str:
             return f"{max(0, now_ms - time_ms) / 1000:.3f}" if time_ms else "-1"

@@ -21,6 +21,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import BadSyntax, CommandError
 from respkv.log.damage import LogDamaged
+from respkv.node.backup.service import REPLY_BYTES
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.commands.cluster_replies import nodes_text
@@ -31,6 +32,7 @@ from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 
 CONFIRM_SECONDS: Final = 0.5  # how long STATUS waits for the quorums
+EXPORT_SECONDS: Final = 3.0  # how long SNAPSHOT waits for its file; the tool waits for 5
 HOLDS_MAX: Final = 64
 _FLAGS: Final = CONNECTION | INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 _NEEDS_ALL_KEYS: Final = (
@@ -39,6 +41,9 @@ _NEEDS_ALL_KEYS: Final = (
 _NO_REPLICAS: Final = (
     b"ERR a Redis replica cannot follow this server: write an RDB file with respkv export, or add "
     b"a respkv node with cluster-join"
+)
+_EXPORTING: Final = (
+    b"EXPORTING the node is still writing the snapshot: raise --timeout, or upgrade the backup tool"
 )
 _SYNC_FLAGS: Final = CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI
 
@@ -92,7 +97,7 @@ def _check_reads_all_keys(session: Connection) -> None:
 
 @command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS, group="server")
 def backup(session: Connection, argv: Argv) -> Any:
-    """Run a subcommand: STATUS, SNAPSHOT, ENTRIES, HOLD, STORED or RELEASE."""
+    """Run a subcommand: STATUS, BASE, SNAPSHOT, ENTRIES, HOLD, STORED or RELEASE."""
     _check_reads_all_keys(session)
     handler = _SUBCOMMANDS.get(argv[1].upper())
     if handler is None:
@@ -100,7 +105,11 @@ def backup(session: Connection, argv: Argv) -> Any:
     try:
         return handler(session, argv[2:])
     except (LogDamaged, OSError) as error:
-        raise CommandError(f"ERR {error}".encode(errors="replace")) from None
+        raise _failure(error) from None
+
+
+def _failure(error: Exception) -> CommandError:
+    return CommandError(f"ERR {error}".encode(errors="replace"))
 
 
 def _numbers(words: Argv, count: int) -> list[int]:
@@ -160,7 +169,7 @@ class StatusRequest:
 
     def _answered(self, replica: Replica, time_ms: int, reply: Reply) -> None:
         if reply == OK:
-            self._confirmed[replica.partition] = _describe(replica) | {"complete_ms": time_ms}
+            self._confirmed[replica.partition] = self._describe(replica) | {"complete_ms": time_ms}
         self._unanswered.discard(replica.partition)
         if not self._unanswered:
             self._session.node.call_soon(self._reply)
@@ -184,7 +193,7 @@ class StatusRequest:
             "nodes": nodes_text(cluster, session.endpoint) if cluster else "",
             "waited_ms": node.runtime.monotonic_ms() - self._began_ms,
             "replicas": [
-                self._confirmed.get(replica.partition) or _describe(replica)
+                self._confirmed.get(replica.partition) or self._describe(replica)
                 for replica in node.replicas()
                 if not replica.is_diverged
             ],
@@ -192,20 +201,51 @@ class StatusRequest:
         node.router.answer(session, json.dumps(status).encode())
         node.call_soon(session.resume)
 
+    def _describe(self, replica: Replica) -> dict[str, int]:
+        return {
+            "partition": replica.partition,
+            "snapshot_index": self._session.node.backups.offered_index(replica),
+            "applied_index": replica.applied_index,
+            "applied_term": replica.applied_term,
+            "semantics": replica.raft.semantics,
+        }
 
-def _describe(replica: Replica) -> dict[str, int]:
-    return {
-        "partition": replica.partition,
-        "snapshot_index": replica.snapshot_index,
-        "applied_index": replica.applied_index,
-        "applied_term": replica.applied_term,
-        "semantics": replica.raft.semantics,
-    }
+
+def _base(session: Connection, words: Argv) -> Reply:
+    """BASE name partition: choose the state that a backup downloads; see `begin_base`."""
+    (partition,) = _numbers(words[1:], 1)
+    return [*session.node.backups.begin_base(partition, words[0].decode(errors="replace"))]
 
 
-def _snapshot(session: Connection, words: Argv) -> Reply:
-    """SNAPSHOT partition index offset: a piece of a snapshot file, or nil if the file is gone."""
-    return session.node.backups.read_snapshot(*_numbers(words, 3))
+def _snapshot(session: Connection, words: Argv) -> Any:
+    """SNAPSHOT partition index offset: a piece of a snapshot file, or nil if the state is gone."""
+    partition, index, offset = _numbers(words, 3)
+    node = session.node
+    transfer = node.backups.transfer(partition, index)
+    if transfer is None:
+        return None
+    if not transfer.is_exporting:
+        return transfer.read_at(offset, REPLY_BYTES)
+
+    def answer() -> None:
+        if answer not in transfer.waiters:
+            return
+        transfer.waiters.remove(answer)
+        reply: Reply = CommandError(_EXPORTING)
+        if transfer.is_exporting:
+            node.backups.prolong_offer(transfer)
+        else:
+            try:
+                reply = transfer.read_at(offset, REPLY_BYTES)
+            except OSError as error:
+                reply = _failure(error)
+        node.router.answer(session, reply)
+        node.call_soon(session.resume)
+
+    session.wait()
+    transfer.waiters.append(answer)
+    node.call_later(EXPORT_SECONDS, answer)
+    return LATER
 
 
 def _entries(session: Connection, words: Argv) -> Reply:
@@ -249,6 +289,7 @@ def _release(session: Connection, words: Argv) -> Reply:
 
 _SUBCOMMANDS: Final[dict[bytes, Callable[[Connection, Argv], Any]]] = {
     b"STATUS": _status,
+    b"BASE": _base,
     b"SNAPSHOT": _snapshot,
     b"ENTRIES": _entries,
     b"HOLD": _hold,

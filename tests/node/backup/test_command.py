@@ -38,6 +38,7 @@ def test_malformed_requests_are_refused(client):
     for words in (
         "OTHER", "STATUS 1", "SNAPSHOT 0 1", "SNAPSHOT 0 1 -1", "ENTRIES 0 x", "ENTRIES 9 0",
         "ENTRIES 0 99999999999", "HOLD", "HOLD name", "HOLD name 0 0", "STORED 1", "RELEASE 1",
+        "BASE", "BASE name", "BASE absent 0", "BASE name 9",
     ):  # fmt: skip
         (reply,) = client.pipeline(f"RESPKV.BACKUP {words}")
         assert str(reply).startswith(("ERR syntax", "ERR value", "TRYAGAIN")), words

@@ -7,6 +7,7 @@ from respkv.log.entry_block import unpack_block
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.backup.kept_log import KeptLog
 from respkv.node.backup.state import FILE, BackupState, Hold, read_state, write_state
+from respkv.steps import complete
 
 
 def entries(first, last):
@@ -15,8 +16,8 @@ def entries(first, last):
 
 def test_the_kept_log_is_found_again_and_a_damaged_file_counts_as_missing(tmp_path):
     written = KeptLog(RealFileSystem(), str(tmp_path))
-    written.add(2, entries(4, 6))
-    written.add(2, entries(6, 9))
+    complete(written.adding(2, entries(4, 6)))
+    complete(written.adding(2, entries(6, 9)))
     (tmp_path / "backup-log-foreign").touch()
     kept = KeptLog(RealFileSystem(), str(tmp_path))
     kept.find()

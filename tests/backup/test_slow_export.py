@@ -1,0 +1,74 @@
+"""A backup whose snapshot takes long to export, while writes and checkpoints continue."""
+
+import json
+import os
+import signal
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
+from tests.backup.tools import create, restore_into
+from tests.harness.wait import wait_until
+
+pytestmark = [pytest.mark.system, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
+
+
+@pytest.fixture
+def large(source):
+    """A server that exports in a child process, and keeps little log for backups."""
+    source.run(("SET", "large", bytes(IN_PROCESS_BYTES + 1)))
+    source.call("SAVE")
+    source.call("CONFIG", "SET", "backup-keep-bytes", "150kb")
+    yield source
+    source.call("CONFIG", "SET", "backup-keep-bytes", "1gb")
+
+
+@contextmanager
+def export_paused(source):
+    pid = source.info("process_id")
+
+    def children():
+        found = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        return [int(at) for at in found if "export" in Path(f"/proc/{at}/cmdline").read_text()]
+
+    wait_until(children)
+    (child,) = children()
+    os.kill(child, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(child, signal.SIGCONT)
+
+
+def test_the_tool_stores_the_log_while_it_waits(large, target, url):
+    with ThreadPoolExecutor(1) as thread:
+        created = thread.submit(create, url, large, "--timeout", "1")
+        with export_paused(large):
+            large.run(("SET", "first", bytes(100_000)))
+            large.call("SAVE")
+            wait_until(lambda: large.info("respkv_backup_kept_bytes") == "0")
+            large.run(("SET", "second", bytes(100_000)))
+            large.call("SAVE")
+        created.result()
+    restore_into(target, url)
+    assert target.state() == large.state()
+
+
+def test_a_tool_that_cannot_wait_is_offered_the_same_state_again(large):
+    def offered():
+        return json.loads(large.call("RESPKV.BACKUP", "STATUS"))["replicas"][0]["snapshot_index"]
+
+    index = offered()
+    request = f"RESPKV.BACKUP SNAPSHOT 0 {index} 0"
+    with ThreadPoolExecutor(1) as thread, large.connect() as client:
+        replies = thread.submit(client.pipeline, request, "SET later value", "SAVE")
+        with export_paused(large):
+            assert str(replies.result()[0]).startswith("EXPORTING")
+        assert offered() == index
+        wait_until(lambda: isinstance(client.pipeline(request)[0], bytes))
+        assert b"later" in client.call("RESPKV.BACKUP", "ENTRIES", "0", str(index))
+    assert offered() > index
