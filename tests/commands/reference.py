@@ -1,6 +1,7 @@
 """Targets of the differential tests: redis-server, a respkv server, and in-process handlers."""
 
 import contextlib
+import os
 import re
 import shlex
 import subprocess
@@ -23,8 +24,10 @@ from tests.harness.client import BytesClient
 from tests.harness.ports import listening_port
 from tests.harness.process import Process, ServerProcess
 from tests.harness.reference_programs import peer_server, reference_server
+from tests.storage.stored_keyspace import StoredKeyspace
 
 Argv = list[bytes]
+HAS_NO_CACHE = os.environ.get("RESPKV_CACHE_MEMORY") == "0"  # the servers read it too
 
 # The reference servers, by the names of their fixtures.
 REDIS_7, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
@@ -153,7 +156,7 @@ class Ours:
     semantics = SEMANTICS
 
     def __init__(self, proves: bool = True) -> None:
-        self.keyspace = Keyspace()
+        self.keyspace = StoredKeyspace().keyspace if HAS_NO_CACHE else Keyspace()
         self._proves = proves
         self.is_followed = proves
         self._follower = _with_other_options(Keyspace())

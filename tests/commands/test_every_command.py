@@ -99,10 +99,9 @@ def redis_digest(ours: Ours) -> bytes:
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         database = ours.keyspace.databases[db]
-        deadlines = database.deadlines
         return [
-            (key, database.value_of(key), deadlines.get(key) is not None)
-            for key in deadlines.unexpired(database.copy_keys(), ours.keyspace.now_ms)
+            (key, database.value_of(key), database.deadline(key) is not None)
+            for key in database.unexpired(database.copy_keys(), ours.keyspace.now_ms)
         ]
 
     return b"+%b\r\n" % shown(dataset_digest(16, keys_of)).encode()

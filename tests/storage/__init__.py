@@ -1,0 +1,1 @@
+"""Tests of the storage engine, and of a keyspace on it."""

@@ -1,0 +1,54 @@
+"""A keyspace on the storage engine, with a cache of any size."""
+
+from contextlib import closing
+
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import CacheBudget
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
+from respkv.keyspace.snapshots.state import state_digest
+from respkv.steps import Work, finish
+from respkv.storage.table import Table
+from tests.storage.driver import Driver
+
+
+class StoredKeyspace(Driver):
+    """Each checkpoint must open with the digest that the keyspace had when it began."""
+
+    def __init__(self, seed: int = 0, cache_bytes: int = 0) -> None:
+        self._cache_bytes = cache_bytes
+        self._digests: dict[str, bytes] = {}
+        super().__init__(seed)
+
+    def tables(self) -> list[Table]:
+        return self.keyspace.tables()
+
+    def _open(self) -> None:
+        self.budget = CacheBudget(self._cache_bytes)
+        backing = Backing(self.file_set, self.budget)
+        self.store = backing.store
+        self.keyspace = self._load(backing) if self.saved else Keyspace(backing=backing)
+
+    def _load(self, backing: Backing) -> Keyspace:
+        keyspace = finish(opening_checkpoint(backing, self.saved))
+        assert state_digest(keyspace) == self._digests[self.saved]
+        return keyspace
+
+    def _begin(self, name: str) -> tuple[KeyspaceCheckpoint, Work]:
+        self._digests[name] = state_digest(self.keyspace)
+        checkpoint = KeyspaceCheckpoint(self.keyspace)
+        return checkpoint, checkpoint.writing(name)
+
+    def check_saved(self) -> None:
+        """Open the last checkpoint, and check that its sizes are the sums over its keys."""
+        with closing(Backing(self.file_set, self.budget)) as backing:
+            check_sizes(self._load(backing))
+
+
+def check_sizes(keyspace: Keyspace) -> None:
+    """Delete all keys, one by one; no memory and no record may remain counted."""
+    for db, database in enumerate(keyspace.databases):
+        keyspace.select(db)
+        for key in database.copy_keys():
+            keyspace.delete(key)
+        assert database.used_bytes() == keyspace.tables()[db].live_bytes == 0

@@ -1,0 +1,80 @@
+"""Whatever happens to its files, a checkpoint gives the data that was saved, or reports damage."""
+
+from itertools import permutations
+
+import pytest
+
+from respkv.log.damage import LogDamaged
+from respkv.storage.damage import RecordDamaged
+from tests.commands.comparison import EXAMPLES
+from tests.storage.driver import DIRECTORY
+from tests.storage.modelled_store import ModelledStore
+
+
+@pytest.fixture
+def data() -> ModelledStore:
+    data = ModelledStore(1)
+    data.add(0, 60)
+    for _ in range(3):
+        data.change(0, 10)
+        data.save()
+    assert len(data.store.indexes) == 3
+    return data
+
+
+def contents(data: ModelledStore) -> dict[str, bytes]:
+    paths = [f"{DIRECTORY}/{name}" for name in data.disk.names(DIRECTORY)]
+    return {path: data.disk.read_disk(path) for path in paths}
+
+
+def is_reported(data: ModelledStore, changes: dict[str, bytes | None]) -> bool:
+    """Open a changed copy of the files; the model fails the test if the data is wrong."""
+    original, data.disk = data.disk, data.disk.durable_image()
+    for path, content in changes.items():
+        data.disk.remove(path)
+        if content is not None:
+            data.disk.open(path, create=True).write_at(0, content)
+    try:
+        data.restart(power_loss=False)
+    except (LogDamaged, RecordDamaged) as error:
+        assert any(path in str(error) for path in changes)
+        return True
+    finally:
+        data.disk = original
+    return False
+
+
+def test_changed_bytes_are_reported_unless_their_record_is_dead(data: ModelledStore) -> None:
+    random = data.random
+    for path, content in contents(data).items():
+        for at in [*range(12), *random.choices(range(len(content)), k=EXAMPLES)]:
+            size, source = random.choice((1, 4, 8, 512)), random.randrange(len(content))
+            flipped = bytes([content[at] ^ 1 << random.randrange(8)])
+            for new in (flipped, bytes(size), b"\xff" * size, content[source : source + size]):
+                changed = (content[:at] + new + content[at + len(new) :])[: len(content)]
+                if changed != content:
+                    assert is_reported(data, {path: changed}) or "records" in path
+
+
+def test_missing_and_truncated_files_are_reported(data: ModelledStore) -> None:
+    for path, content in contents(data).items():
+        assert is_reported(data, {path: None})
+        for size in (0, 7, 8, -9, -8, -1, *data.random.choices(range(len(content)), k=10)):
+            assert is_reported(data, {path: content[:size]})
+
+
+def test_a_file_under_another_name_is_reported(data: ModelledStore) -> None:
+    files = contents(data)
+    for one, other in permutations(files, 2):
+        assert is_reported(data, {one: files[other]})
+        assert is_reported(data, {one: files[other], other: files[one]})
+
+
+def test_an_earlier_manifest_is_reported(data: ModelledStore) -> None:
+    earlier = contents(data)[f"{DIRECTORY}/{data.saved}"]
+    data.save()
+    assert is_reported(data, {f"{DIRECTORY}/{data.saved}": earlier})
+
+
+def test_bytes_after_the_end_of_a_file_are_ignored(data: ModelledStore) -> None:
+    assert not is_reported(data, {path: 2 * content for path, content in contents(data).items()})
