@@ -59,7 +59,7 @@ class LazyFreeQueue:
 
     def _free(self, items: int) -> bool:
         while items > 0:
-            if self._containers:
+            if self._containers and not self._containers[-1].is_frozen():
                 freed = self._containers[-1].free_some(items)
                 if freed == 0:
                     self._containers.pop()

@@ -2,7 +2,7 @@
 
 import errno
 from collections.abc import Iterable, Iterator
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import chain
 from typing import Final
@@ -31,6 +31,7 @@ class Checkpoint:
         store.is_checkpointing = True
         self.is_committed = False
         self.written_bytes = 0  # of the attachments and the manifest
+        self.on_close = ExitStack()  # for what the owner holds to produce its chunks
         self._store = store
         # A table that has been saved stays in all checkpoints, as its arrays continue their deltas.
         self._tables = {at: each for at, each in tables.items() if each.count or each.rows.number}
@@ -106,6 +107,7 @@ class Checkpoint:
         """End the checkpoint. Unless it is committed, its new attachments do not exist."""
         store = self._store
         store.is_checkpointing = False
+        self.on_close.close()
         for table in self._tables.values():
             table.delta = None
         store.file_set.release(self._created)

@@ -1,41 +1,122 @@
 """A value that is too large for a record, as the chunks of its own file.
 
-The file is a sequence of byte strings: the shared strings, the payload, and last the kind
-(`value_records.py`). Each is any number of chunks that begin with `+`, and then the chunk `.`.
+The first chunk is the kind (`value_records.py`). The others begin with a tag:
+
+    B  the next bytes of the payload
+    I  n u32, and n packed strings. In the payload, those of adjacent chunks are packed as one.
+    +  the next bytes of a shared string, which the packed strings refer to by number
+    .  the end of a shared string
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from itertools import chain
 from typing import Final
 
-from respkv.keyspace.cache.value_records import decode, encode
-from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.values import Value, copy_value
+from respkv.keyspace.cache.value_records import LONG, container_head, decode, encode
+from respkv.keyspace.strings.long_string import LongString
+from respkv.keyspace.strings.shared import LARGE_BYTES, SharedStrings
+from respkv.keyspace.types.frozen import PIECE_BYTES, Piece
+from respkv.keyspace.types.values import Container, Value
+from respkv.storage.chunk_files import read_file
+from respkv.storage.volume import Volume
 
-PART_BYTES: Final = 1 << 20
+_ITEMS_AT: Final = 5
 
 
-def attachment_chunks(value: Value) -> Iterator[bytes]:
-    """Return the chunks of a value as it is now; it may change before they are produced."""
-    return _chunks(copy_value(value))
-
-
-def _chunks(value: Value) -> Iterator[bytes]:
+def attachment_chunks(value: Value, on_close: ExitStack) -> Iterator[bytes]:
+    """Return the chunks of a value as it is now. They can be produced until `on_close` is closed."""
+    thaw = on_close.enter_context(ExitStack())
     shared = SharedStrings()
-    kind, payload = encode(value, shared)
-    for string in (*shared.pop_new(), payload, bytes([kind])):
-        for at in range(0, len(string), PART_BYTES):
-            yield b"+" + string[at : at + PART_BYTES]
-        yield b"."
+    pieces: Iterable[Piece]
+    if isinstance(value, Container):
+        kind, pieces = value.dump_code(), chain([container_head(value)], value.freeze(thaw))
+    elif isinstance(value, LongString):
+        blocks = ([block] for block in value.freeze(thaw))
+        kind, pieces = LONG, chain([shared.long_head(value)], blocks)
+    else:
+        kind, payload = encode(value, shared)
+        pieces = [payload]
+    return _chunks(kind, pieces, shared, thaw)
 
 
-def load_attachment(chunks: Iterable[bytes]) -> Value:
-    """Return the value that `attachment_chunks` described."""
-    strings: list[bytes] = []
-    parts: list[memoryview] = []
-    for chunk in chunks:
-        if chunk == b".":
-            strings.append(b"".join(parts))
-            parts.clear()
+def _chunks(
+    kind: int, pieces: Iterable[Piece], shared: SharedStrings, thaw: ExitStack
+) -> Iterator[bytes]:
+    yield bytes([kind])
+    for piece in pieces:
+        yield from _item_chunks(piece, shared) if isinstance(piece, list) else _cut(b"B", piece)
+        for string in shared.pop_new():
+            yield from _cut(b"+", string)
+            yield b"."
+        yield b""
+    thaw.close()
+
+
+def _item_chunks(items: list[bytes], shared: SharedStrings) -> Iterator[bytes]:
+    """Large strings are always shared, so that they are not copied at once."""
+    if sum(map(len, items)) < LARGE_BYTES:
+        yield _items(len(items), shared.pack(items))
+        return
+    start = size = 0
+    for at, length in enumerate(map(len, items)):
+        if start < at and (length >= LARGE_BYTES or size >= PIECE_BYTES):
+            yield _items(at - start, shared.pack(items[start:at]))
+            start, size = at, 0
+        if length > LARGE_BYTES:  # not a block of a long string, whose copy would be kept
+            yield _items(1, shared.pack_reference(items[at]))
+            start = at + 1
         else:
-            parts.append(memoryview(chunk)[1:])
-    return decode(strings[-1][0], strings[-2], strings[:-2])
+            size += length
+    yield _items(len(items) - start, shared.pack(items[start:]))
+
+
+def _items(count: int, packed: bytes) -> bytes:
+    return b"I" + count.to_bytes(4, "little") + packed
+
+
+def _cut(tag: bytes, data: bytes | bytearray) -> Iterator[bytes]:
+    for at in range(0, len(data), PIECE_BYTES):
+        yield tag + memoryview(data)[at : at + PIECE_BYTES]
+
+
+class AttachmentReader:
+    """Loads the attachments of one checkpoint, so that copies of a value share strings again."""
+
+    def __init__(self, volume: Volume) -> None:
+        self._volume = volume
+        self._by_file: dict[str, bytes] = {}
+        self._shared: dict[bytes, bytes] = {}
+
+    def load(self, name: str) -> Value:
+        """Return the value in a file; raises like `read_file`."""
+        value = self._by_file.get(name) or _load(read_file(self._volume, name), self._shared)
+        if isinstance(value, bytes):
+            self._by_file[name] = value
+        return value
+
+
+def _load(chunks: Iterator[bytes], known: dict[bytes, bytes]) -> Value:
+    kind = next(chunks)[0]
+    shared: list[bytes] = []
+    string: list[memoryview] = []
+    payload: list[memoryview] = []
+    contents: list[memoryview] = []  # of the packed strings, which follow all of their lengths
+    for chunk in chunks:
+        tag, view = chunk[:1], memoryview(chunk)
+        if tag == b"B":
+            payload += [*contents, view[1:]]
+            contents.clear()
+        elif tag == b"I":
+            end = _ITEMS_AT + 4 * int.from_bytes(view[1:_ITEMS_AT], "little")
+            payload.append(view[_ITEMS_AT:end])
+            contents.append(view[end:])
+        elif tag == b"+":
+            string.append(view[1:])
+        else:
+            whole = b"".join(string)
+            shared.append(known.setdefault(whole, whole))
+            string.clear()
+    whole = b"".join(payload + contents)
+    del payload[:], contents[:]
+    return decode(kind, whole, shared)

@@ -7,14 +7,17 @@ began is *pending*: it is written before it changes again, or moves to another p
 
 from typing import Final
 
-from respkv.keyspace.cache.attachments import attachment_chunks, load_attachment
+from respkv.keyspace.cache.attachments import AttachmentReader, attachment_chunks
 from respkv.keyspace.cache.value_records import (
     ATTACHED,
     ATTACHED_BYTES,
+    AWAITED_ELEMENTS,
+    FROZEN_ELEMENTS_MIN,
     PACKED,
     STRING,
     WEIGHT_BYTES,
     decode,
+    element_count,
     encode,
     memory_size,
     needs_attachment,
@@ -26,9 +29,7 @@ from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.types.values import Value
 from respkv.storage.checkpoint import Checkpoint
-from respkv.storage.chunk_files import read_file
 from respkv.storage.table import Table, key_in, payload_in
-from respkv.storage.volume import Volume
 
 CACHED_KEY_BYTES: Final = 360  # the objects of a cached key, and its entries in two dicts
 UNLIMITED: Final = 1 << 60
@@ -103,6 +104,7 @@ class Cache:
         self._attached: dict[bytes, str] = {}  # the files of clean values, by key
         self._checkpoint: Checkpoint | None = None
         self._next_pending = 0
+        self._dumped_elements = 0  # of pinned values, since the checkpoint's last step
         self._attached_now: list[bytes] = []  # by the running checkpoint
         self._attached_strings: dict[int, tuple[Value, str]] = {}  # by id(): COPY shares strings
 
@@ -306,10 +308,11 @@ class Cache:
             kind, payload = STRING, value
         else:
             size = memory_size(value)
-            is_preloaded = needs_preloading(value, size)
+            is_frozen = checkpoint is not None and cached.is_pinned and self._defers_dump(value)
+            is_preloaded = is_frozen or needs_preloading(value, size)
             if is_preloaded:
                 self.resize(cached)  # pins it: eviction does not examine a clean value
-            if is_preloaded and needs_attachment(value, size):
+            if is_frozen or (is_preloaded and needs_attachment(value, size)):
                 name = self._attach(key, value)
                 kind, payload = ATTACHED, size.to_bytes(WEIGHT_BYTES, "little") + name.encode()
             else:
@@ -335,7 +338,7 @@ class Cache:
         self.pending_count = self.dirty_count
         self.saved_bytes, self.dumped_bytes = self.stored_bytes, 0
         self._checkpoint = checkpoint
-        self._next_pending = 0
+        self._next_pending = self._dumped_elements = 0
         for key, name in self._attached.items():
             checkpoint.keep(name)
             self._note_string(self.by_key[key].value, name)
@@ -343,6 +346,7 @@ class Cache:
     def write_pending(self, cost_max: int) -> None:
         """Write some of the pending values. Passes repeat, because keys move in the lists."""
         evictable, pinned = self._evictable, self._pinned
+        self._dumped_elements = 0
         while self.pending_count and cost_max > 0:
             at = self._next_pending if self._next_pending < len(self.by_key) else 0
             self._next_pending = at + 1
@@ -351,6 +355,8 @@ class Cache:
             if cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
                 self._write(cached)
                 cost_max -= WRITE_COST + cached.size
+                if self._dumped_elements > AWAITED_ELEMENTS // 8:  # a list's take little memory
+                    return
 
     def end_checkpoint(self, is_committed: bool) -> None:
         """Forget the checkpoint. If it has failed, its attachments must be written again."""
@@ -362,16 +368,14 @@ class Cache:
                     self.will_change(self.by_key[key])
         self._attached_now, self._attached_strings = [], {}
 
-    def preload(self, position: int, volume: Volume, strings: dict[str, bytes]) -> CachedKey:
-        """Cache a flagged key of an opened checkpoint; `strings` has the files read so far."""
+    def preload(self, position: int, attachments: AttachmentReader) -> CachedKey:
+        """Cache a flagged key of an opened checkpoint."""
         body = self.table.read(position)
         if body[0] != ATTACHED:
             return self._admit_record(key_in(body), position, body)
         key, payload = key_in(body), payload_in(body)
         name = self._attached[key] = payload[WEIGHT_BYTES:].decode()
-        value = strings[name] if name in strings else load_attachment(read_file(volume, name))
-        if isinstance(value, bytes):
-            strings[name] = value
+        value = attachments.load(name)
         cached = self._admit_stored(key, value, position, weight_of(ATTACHED, payload))
         if not cached.is_pinned:  # it takes less memory now, so it gets a record before eviction
             self.will_change(cached)
@@ -381,10 +385,19 @@ class Cache:
         if self.pending_count and cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
             self._write(cached)
 
+    def _defers_dump(self, value: Value) -> bool:
+        """Count a pending value, and return whether commands have waited for enough dumps."""
+        count = element_count(value)
+        self._dumped_elements += count
+        return count >= FROZEN_ELEMENTS_MIN and self._dumped_elements > AWAITED_ELEMENTS
+
     def _attach(self, key: bytes, value: Value) -> str:
         assert self._checkpoint is not None
         known = self._attached_strings.get(id(value))
-        name = self._checkpoint.attach(attachment_chunks(value)) if known is None else known[1]
+        if known is None:
+            name = self._checkpoint.attach(attachment_chunks(value, self._checkpoint.on_close))
+        else:
+            name = known[1]
         self._note_string(value, name)
         self._attached[key] = name
         self._attached_now.append(key)

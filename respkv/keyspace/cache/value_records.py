@@ -34,6 +34,10 @@ PINNED_ELEMENTS: Final = 512  # loading more would take a hundred times as long 
 # Serializing more would pause the server for several milliseconds.
 ATTACHED_ELEMENTS: Final = 16_384
 ATTACHED_BYTES: Final = 4 << 20
+# Between two steps of a checkpoint, commands wait for the dumps of this many pinned elements.
+# Further values that they change are frozen, unless an own file costs more than the dump.
+AWAITED_ELEMENTS: Final = 65_536
+FROZEN_ELEMENTS_MIN: Final = 1_024
 
 
 def memory_size(value: Value) -> int:
@@ -41,11 +45,16 @@ def memory_size(value: Value) -> int:
     return len(value) if isinstance(value, (bytes, bytearray)) else value.memory_bytes()
 
 
+def element_count(value: Value) -> int:
+    """Return how many objects a dump of the value visits."""
+    return value.references() if isinstance(value, Container) else 1
+
+
 def needs_attachment(value: Value, size: int) -> bool:
     """Return whether a value of this memory size is too large for a record."""
     if size > ATTACHED_BYTES or isinstance(value, LongString):
         return True
-    return isinstance(value, Container) and value.references() > ATTACHED_ELEMENTS
+    return element_count(value) > ATTACHED_ELEMENTS
 
 
 def needs_preloading(value: Value, size: int) -> bool:

@@ -52,6 +52,12 @@ class Forgotten:
             return True
         return tombstone in bucket or tombstone in self._buckets.get(BUCKETS + number, b"")
 
+    def copy(self) -> "Forgotten":
+        """Return an independent copy."""
+        other = Forgotten()
+        other.horizon, other._buckets = self.horizon, self._buckets.copy()
+        return other
+
     def dump(self) -> Iterator[bytes]:
         """Yield the snapshot chunks: RH and the horizon u64; RT, a bucket u16 and its tombstones."""
         if self.horizon:

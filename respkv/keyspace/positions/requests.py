@@ -7,12 +7,14 @@ The limits and the size estimates decide what is evicted, so they are part of th
 """
 
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any, Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.types.frozen import FrozenParts
 from respkv.semantics import USER_QUOTA_SEMANTICS
 
 if TYPE_CHECKING:
@@ -28,6 +30,7 @@ REPLY_BYTES: Final = 160
 ITEM_BYTES: Final = 40
 STEP_BYTES: Final = 64  # replaces `REPLY_BYTES` in a record, from `USER_QUOTA_SEMANTICS` on
 DIGITS_MAX: Final = 18
+REPLIES_PER_STEP: Final = 512  # of a dump
 
 BAD_TICKET: Final = b"ERR the sequence must be a number of at most 18 digits, or NUMBER.STEP"
 SUPERSEDED: Final = (
@@ -79,7 +82,8 @@ class Quota:
 class Record:
     """One client's latest request: a command, or a whole pipeline."""
 
-    def __init__(self, first: int, quota: Quota) -> None:
+    def __init__(self, client: bytes, first: int, quota: Quota) -> None:
+        self.client = client
         self.quota = quota
         self.first = first  # the sequence of the client's first request
         self.sequence = first
@@ -90,6 +94,14 @@ class Record:
         self.steps: list[int] = []  # step << 32 | checksum, in the order of `replies`
         self.replies: list[Kept] = []
         self.positions: dict[int, int] = {}  # by step; only repeats need it, so they fill it
+
+    def copy(self) -> "Record":
+        """Return a copy of what a dump needs."""
+        other = Record(self.client, self.first, self.quota)
+        other.sequence, other.used_ms = self.sequence, self.used_ms
+        other.dropped_step = self.dropped_step
+        other.steps, other.replies = self.steps.copy(), self.replies.copy()
+        return other
 
     def result_of(self, step: int) -> Result | None:
         """Return what is stored for a step."""
@@ -110,6 +122,7 @@ class Requests:
         self._shared = Quota(self.forgotten)
         self._quotas: dict[bytes, Quota] = {}
         self.repeats = 0  # a node-local statistic
+        self._frozen: FrozenParts[Record] | None = None
         # What `find` looked up last; `store` goes on from there.
         self._client = b""
         self._record: Record | None = None
@@ -152,6 +165,8 @@ class Requests:
         if not self._has_user_quotas and semantics >= USER_QUOTA_SEMANTICS:
             self._begin_user_quotas()
         record = self._record
+        if record is not None:
+            self._will_change(record)
         if record is None:
             record = self._record = self._add_record(self._client, self._sequence)
         elif record.sequence != self._sequence:
@@ -186,19 +201,29 @@ class Requests:
             yield from quota.forgotten.dump()
 
     def dump(self) -> Iterator[bytes]:
-        """Yield the snapshot chunks.
+        """Return the snapshot chunks.
 
         RQ says that users have quotas. RC is a record, and RU a user with a chunk of its
         `Forgotten`, each as a serialized list. The chunks of `forgotten` follow.
         """
-        if self._has_user_quotas:
-            yield b"RQ"
-        for client, record in self.records.items():
-            yield b"RC" + serialize(_fields_of(client, record))
-        for user in sorted(self._quotas):
-            for chunk in self._quotas[user].forgotten.dump():
-                yield b"RU" + serialize([user, chunk])
-        yield from self.forgotten.dump()
+        return filter(None, self._chunks(self.records.values()))
+
+    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
+        """Like `dump`, while the records change until `thaw` is closed. Empty chunks are steps."""
+        self._frozen = FrozenParts(list(self.records.values()), Record.copy)
+        thaw.callback(self._thaw)
+        return self._chunks(self._frozen.read())
+
+    def _thaw(self) -> None:
+        self._frozen = None
+
+    def _will_change(self, record: Record) -> None:
+        if self._frozen is not None:
+            self._frozen.will_change(record)
+
+    def _chunks(self, records: Iterable[Record]) -> Iterator[bytes]:
+        users = {user: self._quotas[user].forgotten.copy() for user in sorted(self._quotas)}
+        return _dump(self._has_user_quotas, records, users, self.forgotten.copy())
 
     def load(self, chunk: bytes) -> None:
         """Adopt one chunk of `dump`."""
@@ -223,8 +248,8 @@ class Requests:
         records, self.records = self.records, OrderedDict()
         self._shared.clients.clear()
         self._has_user_quotas, self.size = True, 0
-        for client, record in records.items():
-            self._load_record(_fields_of(client, record))
+        for record in records.values():
+            self._load_record(_head_fields(record) + _reply_fields(record.steps, record.replies))
         self._record = self.records.get(self._client)
 
     def _quota_of(self, user: bytes) -> Quota:
@@ -236,7 +261,7 @@ class Requests:
 
     def _add_record(self, client: bytes, first: int) -> Record:
         quota = self._quota_of(_user_of(client))
-        record = self.records[client] = Record(first, quota)
+        record = self.records[client] = Record(client, first, quota)
         quota.clients[client] = None
         quota.size += RECORD_BYTES + len(client)
         self.size += RECORD_BYTES + len(client)
@@ -270,6 +295,7 @@ class Requests:
         for client in quota.clients:
             record = self.records[client]
             if record.size > LARGE_BYTES:
+                self._will_change(record)
                 self._drop_replies(record)
                 if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:
                     return
@@ -311,10 +337,39 @@ def _user_of(client: bytes) -> bytes:
     return client.rpartition(b" ")[0]
 
 
-def _fields_of(client: bytes, record: Record) -> list[Kept]:
-    fields: list[Kept] = [client, record.first, record.sequence]
-    fields += [record.used_ms, record.dropped_step]
-    for step, reply in zip(record.steps, record.replies, strict=True):
+def _dump(
+    has_user_quotas: bool,
+    records: Iterable[Record],
+    users: dict[bytes, Forgotten],
+    forgotten: Forgotten,
+) -> Iterator[bytes]:
+    if has_user_quotas:
+        yield b"RQ"
+    for record in records:
+        steps, replies = record.steps, record.replies  # these lists only grow
+        count = len(steps)
+        items = [serialize(each) for each in _head_fields(record)]
+        for start in range(0, count, REPLIES_PER_STEP):
+            end = min(start + REPLIES_PER_STEP, count)
+            items += [
+                serialize(each) for each in _reply_fields(steps[start:end], replies[start:end])
+            ]
+            if end < count:
+                yield b""
+        yield b"RC" + _aggregate(b"*", items)
+    for user, own in users.items():
+        for chunk in own.dump():
+            yield b"RU" + serialize([user, chunk])
+    yield from forgotten.dump()
+
+
+def _head_fields(record: Record) -> list[Kept]:
+    return [record.client, record.first, record.sequence, record.used_ms, record.dropped_step]
+
+
+def _reply_fields(steps: list[int], replies: list[Kept]) -> list[Kept]:
+    fields: list[Kept] = []
+    for step, reply in zip(steps, replies, strict=True):
         fields += [step >> 32, step & 0xFFFFFFFF, reply]
     return fields
 
@@ -344,7 +399,10 @@ def serialize(reply: Kept) -> bytes:
     if isinstance(reply, str):
         return b"+" + reply.encode("utf-8", "surrogateescape")
     items = [serialize(each) for each in reply]
-    kind = b"*" if isinstance(reply, list) else b"="
+    return _aggregate(b"*" if isinstance(reply, list) else b"=", items)
+
+
+def _aggregate(kind: bytes, items: list[bytes]) -> bytes:
     return kind + len(items).to_bytes(4, "little") + pack_items(items)
 
 

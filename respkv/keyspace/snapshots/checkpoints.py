@@ -10,10 +10,11 @@ from contextlib import closing
 from itertools import chain
 from typing import Final
 
+from respkv.keyspace.cache.attachments import AttachmentReader
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import first_chunks, load_state_incrementally
+from respkv.keyspace.snapshots.state import freeze_first_chunks, load_state_incrementally
 from respkv.steps import Steps, Work
 from respkv.storage.checkpoint import Checkpoint
 from respkv.storage.manifest import owner_chunks
@@ -28,9 +29,9 @@ class KeyspaceCheckpoint:
         store = keyspace.backing.store
         assert store is not None
         self._semantics = keyspace.context.semantics
-        self._first_chunks = iter(list(first_chunks(keyspace)))
         self._caches = [database.cache for database in keyspace.databases]
         self._checkpoint = Checkpoint(store, dict(enumerate(keyspace.tables())))
+        self._first_chunks = freeze_first_chunks(keyspace, self._checkpoint.on_close)
         for cache in self._caches:
             cache.begin_checkpoint(self._checkpoint)
 
@@ -78,13 +79,13 @@ def opening_checkpoint(backing: Backing, name: str) -> Steps[Keyspace]:
         header, fields = next(chunks), json.loads(next(chunks))
         keyspace = yield from load_state_incrementally(chain([header], chunks), backing)
     keyspace.context.semantics = fields["semantics"]
-    strings: dict[str, bytes] = {}
+    attachments = AttachmentReader(store.volume)
     for db, table in tables.items():
         database = keyspace.databases[db] = Database(backing, table)
         database.cache.add_stored(fields["sizes"].get(str(db), 0))
         yield from database.deadlines.indexing()
         for position in (yield from store.indexing(table)):
-            database.count(database.cache.preload(position, store.volume, strings))
+            database.count(database.cache.preload(position, attachments))
             yield 0
     keyspace.select(0)
     return keyspace

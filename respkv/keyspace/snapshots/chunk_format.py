@@ -24,7 +24,7 @@ The last three are written only where needed, so other dumps keep their old form
 database follow the order of its keys; deadlines follow the order of their buckets.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 from itertools import islice
 from struct import Struct, pack, unpack_from
@@ -126,6 +126,17 @@ def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
     for at in range(0, last, part_bytes):
         yield b"+" + chunk[at : min(at + part_bytes, last)]
     yield chunk[last:]
+
+
+def as_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Return the parts of a chunk that comes in pieces; an empty piece stays empty."""
+    rest = b""  # the last part must not begin like a prefix
+    for piece in pieces:
+        rest += piece
+        end = len(rest.rstrip(b"+")) - 1
+        yield b"+" + rest[:end] if end else b""
+        rest = rest[end:]
+    yield rest
 
 
 def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:

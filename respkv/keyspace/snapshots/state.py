@@ -1,6 +1,8 @@
 """Dumps, loads and hashes the whole replicated state of a keyspace."""
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from itertools import chain
 from typing import Final, NamedTuple
 
 from respkv.errors import InvariantViolation
@@ -44,9 +46,22 @@ def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
 
 def first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     """Return the header, and the chunks of the state outside the databases."""
-    yield chunk_format.header(keyspace.now_ms, len(keyspace.databases), keyspace.counters)
+    yield _header(keyspace)
     for section in SECTIONS:
         yield from section.dump(keyspace)
+
+
+def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack) -> Iterator[bytes]:
+    """Like `first_chunks`, while the state changes until `thaw` is closed. Empty chunks are steps."""
+    sections = [
+        section.freeze(keyspace, thaw) if section.freeze else list(section.dump(keyspace))
+        for section in SECTIONS
+    ]
+    return chain([_header(keyspace)], *sections)
+
+
+def _header(keyspace: Keyspace) -> bytes:
+    return chunk_format.header(keyspace.now_ms, len(keyspace.databases), keyspace.counters)
 
 
 def load_state(chunks: Iterable[bytes], backing: Backing | None = None) -> Keyspace:
@@ -90,12 +105,13 @@ class Section(NamedTuple):
 
     `dump` returns chunks that begin with `tag`, and `load` gets each of them, with its parts joined.
     State that was never used has no chunk, so that older releases can load the snapshot and compute
-    the same digest.
+    the same digest. State that can be large has `freeze`; see `freeze_first_chunks`.
     """
 
     tag: bytes
     dump: Callable[[Keyspace], Iterable[bytes]]
     load: Callable[[Keyspace, bytes], None]
+    freeze: Callable[[Keyspace, ExitStack], Iterable[bytes]] | None = None
 
 
 def _dump_clock_offset(keyspace: Keyspace) -> Iterator[bytes]:
@@ -131,9 +147,21 @@ def _dump_requests(keyspace: Keyspace) -> Iterator[bytes]:
     return keyspace.requests.dump()
 
 
+def _load_requests(keyspace: Keyspace, chunk: bytes) -> None:
+    keyspace.requests.load(chunk)
+
+
+def _freeze_requests(keyspace: Keyspace, thaw: ExitStack) -> Iterable[bytes]:
+    return keyspace.requests.freeze(thaw)
+
+
 def _dump_feed(keyspace: Keyspace) -> Iterator[bytes]:
     if keyspace.feed.name:
         yield from chunk_format.in_parts(keyspace.feed.dump(), chunk_format.PART_BYTES)
+
+
+def _freeze_feed(keyspace: Keyspace, thaw: ExitStack) -> Iterable[bytes]:
+    return chunk_format.as_parts(keyspace.feed.freeze(thaw)) if keyspace.feed.name else ()
 
 
 def _load_feed(keyspace: Keyspace, chunk: bytes) -> None:
@@ -158,8 +186,8 @@ SECTIONS: Final = (
     Section(b"W", _dump_blocked, lambda keyspace, chunk: keyspace.blocked.load(chunk)),
     Section(b"I", _dump_imports, _load_imports),
     Section(b"B", _dump_restore, lambda keyspace, chunk: keyspace.restore.load(chunk)),
-    Section(b"R", _dump_requests, lambda keyspace, chunk: keyspace.requests.load(chunk)),
-    Section(b"E", _dump_feed, _load_feed),
+    Section(b"R", _dump_requests, _load_requests, _freeze_requests),
+    Section(b"E", _dump_feed, _load_feed, _freeze_feed),
     _versioned(b"F", lambda keyspace: keyspace.libraries),
     _versioned(b"U", lambda keyspace: keyspace.users),
     _versioned(b"G", lambda keyspace: keyspace.settings),

@@ -4,7 +4,8 @@ Blocks that were never written are not stored. Setting a bit at the end of 512 M
 one block, and counting bits reads only that block. Growing the string moves no data.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
 from typing import Final, overload
 
 LONG_BYTES: Final = 1 << 20  # a shorter string is a bytearray once it is changed in place
@@ -26,6 +27,7 @@ class LongString:
         self.blocks: dict[int, Block] = {}
         self._size: int = size
         self._block_bytes: int = block_bytes
+        self._frozen: dict[int, Block] = {}  # the blocks that a checkpoint has yet to read
 
     def __len__(self) -> int:
         return self._size
@@ -107,7 +109,7 @@ class LongString:
 
     def _writable(self, number: int) -> bytearray:
         block = self.blocks.get(number)
-        if not isinstance(block, bytearray):
+        if not isinstance(block, bytearray) or block is self._frozen.get(number):
             block = bytearray(self.block(number))
             if len(block) < self._block_bytes:
                 block += bytes(self._block_bytes - len(block))
@@ -117,6 +119,12 @@ class LongString:
     def memory_bytes(self) -> int:
         """Return the accounted memory: at least the string's length, as in Redis."""
         return max(self._size, len(self.base) + len(self.blocks) * self._block_bytes)
+
+    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
+        """Return the present `blocks` in order, which can be read until `thaw` is closed."""
+        frozen = self._frozen = self.blocks.copy()
+        thaw.callback(frozen.clear)
+        return map(bytes, map(frozen.pop, sorted(frozen)))
 
     def copy(self) -> "LongString":
         """Return an independent copy."""

@@ -66,13 +66,21 @@ class SharedStrings(Packer):
                 parts.append(item)
         return b"".join((pack(f"<{len(sizes)}I", *sizes), *parts))
 
+    def pack_reference(self, item: bytes) -> bytes:
+        """Like `pack` for one item, which counts as shared."""
+        return pack("<I", REPLACED) + self.number(item).to_bytes(NUMBER_BYTES, "little")
+
     def pack_long(self, value: bytes | bytearray | LongString) -> bytes:
         """Serialize the written blocks of a `LongString`; its copies may share them."""
         assert isinstance(value, LongString)
+        blocks = [value.blocks[number] for number in sorted(value.blocks)]
+        return self.long_head(value) + self.pack(blocks)
+
+    def long_head(self, value: LongString) -> bytes:
+        """Return what precedes the packed blocks."""
         numbers = sorted(value.blocks)
         base = self.number(value.base) + 1 if value.base else 0
-        head = _LONG.pack(len(value), base, len(numbers)) + pack(f"<{len(numbers)}I", *numbers)
-        return head + self.pack([value.blocks[number] for number in numbers])
+        return _LONG.pack(len(value), base, len(numbers)) + pack(f"<{len(numbers)}I", *numbers)
 
 
 def unpack_long(packed: bytes, shared: Sequence[bytes]) -> LongString:

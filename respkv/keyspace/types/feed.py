@@ -1,5 +1,8 @@
 """The change feed of one partition: a stream of key events that is part of the replicated state."""
 
+from collections.abc import Iterator
+from contextlib import ExitStack
+from itertools import chain
 from struct import Struct
 from typing import Final
 
@@ -77,10 +80,17 @@ class Feed:
 
     def dump(self) -> bytes:
         """Return the feed as one snapshot chunk."""
+        return self._dump_head() + self.stream.dump()
+
+    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
+        """Return that chunk in pieces, like `Container.freeze`."""
+        return chain([self._dump_head()], self.stream.freeze(thaw))
+
+    def _dump_head(self) -> bytes:
         names = pack_items([self.name, *self.prefixes])
         horizon = self.stream.horizon.to_bytes(16, "big")
         header = _HEADER.pack(b"E", self.keep, horizon, 1 + len(self.prefixes), len(names))
-        return header + names + self.stream.dump()
+        return header + names
 
     def load(self, chunk: bytes) -> None:
         """Restore the feed from a chunk that `dump` returned."""

@@ -42,6 +42,7 @@ class FieldDeadlines:
         """Set the deadline of an existing field; NEVER removes it."""
         position = self._fields.positions[field]
         self._forget(field, position)
+        self._fields.will_change(position)
         self.by_position[position] = deadline_ms
         if deadline_ms != NEVER:
             self.count += 1

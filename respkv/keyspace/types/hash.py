@@ -1,7 +1,8 @@
 """The hash type: fields and values in parallel dense lists."""
 
 from array import array
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
@@ -9,6 +10,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
+from respkv.keyspace.types.frozen import Column, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
 from respkv.keyspace.types.memory_estimate import strings_overhead
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container, Value
@@ -67,6 +69,7 @@ class Hash(Container):
         position = self.fields.positions.get(field, -1)
         if position >= 0:
             self.payload_bytes += len(value) - len(self.values[position])
+            self.fields.will_change(position)
             self.values[position] = value
         else:
             self.fields.positions[field] = len(self.values)
@@ -160,10 +163,21 @@ class Hash(Container):
         )
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        dumped = pack("<I", len(self.values)) + packer.pack(self.fields.items + self.values)
+        head, columns = self._dump_layout()
+        return dump_columns(head, columns, packer)
+
+    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return self.fields.freeze(head, columns, thaw)
+
+    def is_frozen(self) -> bool:
+        return self.fields.is_frozen()
+
+    def _dump_layout(self) -> tuple[bytes, list[Column]]:
+        columns: list[Column] = [self.fields.items, self.values]
         if self.deadlines is not None and self.deadlines.count:
-            dumped += pack(f"<{len(self.values)}Q", *self.deadlines.by_position)
-        return dumped
+            columns.append(self.deadlines.by_position)
+        return pack("<I", len(self.values)), columns
 
     def free_some(self, items: int) -> int:
         if self.values:

@@ -1,8 +1,10 @@
 """A set of byte strings in a dense list, for O(1) random picks and cursor scans."""
 
-from collections.abc import MutableSequence
+from collections.abc import Iterator, MutableSequence
+from contextlib import ExitStack
 from typing import Final, TypeVar
 
+from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece
 from respkv.keyspace.types.memory_estimate import positions_bytes, strings_overhead
 
 Item = TypeVar("Item")
@@ -17,6 +19,7 @@ class IndexedSet:
     def __init__(self) -> None:
         self.items: list[bytes] = []
         self.positions: dict[bytes, int] = {}
+        self._frozen: FrozenColumns | None = None
 
     def __len__(self) -> int:
         return len(self.items)
@@ -80,6 +83,12 @@ class IndexedSet:
 
     def _close(self, position: int) -> None:
         items, positions = self.items, self.positions
+        if self._frozen is not None:
+            self._frozen.will_change(position)
+            for moved in range(
+                position if len(items) <= ORDERED_MAX else len(items) - 1, len(items)
+            ):
+                self._frozen.will_change(moved)
         if len(items) <= ORDERED_MAX:
             del items[position]
             for moved in range(position, len(items)):
@@ -89,6 +98,24 @@ class IndexedSet:
         if position < len(items):
             items[position] = last
             positions[last] = position
+
+    def freeze(self, head: bytes, columns: list[Column], thaw: ExitStack) -> Iterator[Piece]:
+        """Like `Container.freeze`, for `items` and the columns that are parallel to it."""
+        self._frozen = FrozenColumns(head, columns)
+        thaw.callback(self._thaw)
+        return self._frozen.pieces()
+
+    def _thaw(self) -> None:
+        self._frozen = None
+
+    def is_frozen(self) -> bool:
+        """Return whether a checkpoint reads the columns."""
+        return self._frozen is not None
+
+    def will_change(self, position: int) -> None:
+        """Announce that a parallel column is overwritten at a position."""
+        if self._frozen is not None:
+            self._frozen.will_change(position)
 
     def overhead_bytes(self) -> int:
         """Return the estimated memory besides the bytes of the items."""

@@ -1,12 +1,14 @@
 """The list type: a sequence of blocks, similar to Redis' quicklist."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_parts
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.frozen import PIECE_ITEMS, FrozenParts, Piece
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
@@ -33,6 +35,7 @@ class List(Container):
         self.payload_bytes: int = 0
         self._blocks: list[Block] = []
         self._packed_items: int = 0
+        self._frozen: FrozenParts[Block] | None = None
         if items:
             self.push(items, left=False)
 
@@ -262,6 +265,8 @@ class List(Container):
 
     def _loose(self, block: Block) -> list[bytes]:
         """Unpack a block if necessary and return its mutable item list."""
+        if self._frozen is not None:
+            self._frozen.will_change(block)
         if block.packed:
             block.unpack()
             self._packed_items -= block.count
@@ -309,16 +314,38 @@ class List(Container):
         return self.part(0, self.count)
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        head = pack("<I", self.count)
+        head = self._dump_head()
         if not self._packed_items:
             return head + packer.pack(self.all())
         longest = max([max(map(len, block.items), default=0) for block in self._blocks])
         return head + packer.pack_parts(self.parts(), longest)
 
+    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
+        self._frozen = FrozenParts(self._blocks, Block.copy)
+        thaw.callback(self._thaw)
+        return _pieces(self._dump_head(), self._frozen.read())
+
+    def _thaw(self) -> None:
+        self._frozen = None
+
+    def _dump_head(self) -> bytes:
+        return pack("<I", self.count)
+
     def free_some(self, items: int) -> int:
         freed = min(items, self.count)
         self.drop(freed, left=False)
         return freed
+
+
+def _pieces(head: bytes, blocks: Iterator[Block]) -> Iterator[Piece]:
+    yield head
+    items: list[bytes] = []
+    for block in blocks:
+        items += block.read()
+        if len(items) >= PIECE_ITEMS:
+            yield items
+            items = []
+    yield items
 
 
 def bounds(count: int, first: int, last: int) -> tuple[int, int]:

@@ -1,12 +1,14 @@
 """The set type: distinct byte strings at dense positions."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from struct import Struct
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.frozen import Column, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
 
@@ -135,9 +137,20 @@ class Set(Container):
         return other
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        """Serialize with the high-water marks: recomputing them would read every member."""
-        header = DUMP_HEADER.pack(len(self), self.peak_entries, self.only_integers)
-        return header + packer.pack(self.members.items)
+        head, columns = self._dump_layout()
+        return dump_columns(head, columns, packer)
+
+    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return self.members.freeze(head, columns, thaw)
+
+    def is_frozen(self) -> bool:
+        return self.members.is_frozen()
+
+    def _dump_layout(self) -> tuple[bytes, list[Column]]:
+        """The head has the high-water marks: recomputing them would read every member."""
+        head = DUMP_HEADER.pack(len(self), self.peak_entries, self.only_integers)
+        return head, [self.members.items]
 
     def free_some(self, items: int) -> int:
         return self.members.free_some(items)

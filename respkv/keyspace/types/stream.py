@@ -5,13 +5,16 @@ then within one, so access stays fast as the stream grows.
 """
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from itertools import chain
 from struct import Struct
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.stream_groups import UNKNOWN, Group, hashed_id, load_group
+from respkv.keyspace.types.frozen import FrozenParts, joined
+from respkv.keyspace.types.stream_groups import UNKNOWN, Group, GroupDump, hashed_id, load_group
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
 from respkv.keyspace.types.stream_producers import Producers, load_producers
 from respkv.keyspace.types.values import Container
@@ -52,6 +55,7 @@ class Stream(Container):
         self.groups: dict[bytes, Group] = {}
         self.producers: Producers | None = None  # None until idempotency is used
         self._nodes_bytes: int = 0  # of all nodes but the last
+        self._frozen: FrozenParts[Node] | None = None
 
     def __len__(self) -> int:
         return self.length
@@ -61,6 +65,7 @@ class Stream(Container):
         node: Node | None = self.nodes[-1] if self.nodes else None
         if node is None or not node.fits(items):
             node = self.start_node(entry_id, items[::2])
+        self._will_change(node)
         node.append(entry_id, items)
         self.length += 1
         self.last_id = entry_id
@@ -168,8 +173,7 @@ class Stream(Container):
         if found is None:
             return False
         node, position = found
-        node.delete(position)
-        self.length -= 1
+        self.trim_entry(node, position)
         if not node.live:
             self.drop_node(bisect_right(self.firsts, entry_id) - 1)
         if entry_id > self.max_deleted_id:
@@ -215,13 +219,13 @@ class Stream(Container):
             if self.length <= maxlen if maxlen >= 0 else node.id_at(position) >= minid:
                 break
             if node.is_live(position):
-                node.delete(position)
-                self.length -= 1
+                self.trim_entry(node, position)
                 removed += 1
         return removed
 
     def trim_entry(self, node: Node, position: int) -> None:
         """Remove one live entry as trimming does; the caller finishes with `find_first`."""
+        self._will_change(node)
         node.delete(position)
         self.length -= 1
 
@@ -233,6 +237,10 @@ class Stream(Container):
             self._nodes_bytes -= node.memory_bytes()
         elif self.nodes:
             self._nodes_bytes -= self.nodes[-1].memory_bytes()
+
+    def _will_change(self, node: Node) -> None:
+        if self._frozen is not None:
+            self._frozen.will_change(node)
 
     def _find(self, entry_id: int) -> tuple[Node, int] | None:
         at = bisect_right(self.firsts, entry_id) - 1
@@ -353,23 +361,41 @@ class Stream(Container):
         return EXTENDED_CODE if self._has_extension() else self.type_code
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        parts = [
-            _HEADER.pack(
-                self.first_id.to_bytes(16, "big"),
-                self.last_id.to_bytes(16, "big"),
-                self.max_deleted_id.to_bytes(16, "big"),
-                self.entries_added,
-                len(self.nodes),
-                len(self.groups),
-            )
-        ]
-        parts += [node.dump() for node in self.nodes]
-        parts += [group.dump() for group in self.groups.values()]
+        groups = [GroupDump(group) for group in self.groups.values()]
+        producers = [] if self.producers is None else [self.producers.dump()]
+        return b"".join(self._pieces([node.dump() for node in self.nodes], groups, producers))
+
+    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
+        self._frozen = FrozenParts(self.nodes, Node.copy)
+        thaw.callback(self._thaw)
+        groups = [group.freeze(thaw) for group in self.groups.values()]
+        producers: Iterable[bytes] = [] if self.producers is None else self.producers.freeze(thaw)
+        return self._pieces(joined(map(Node.dump, self._frozen.read())), groups, producers)
+
+    def _thaw(self) -> None:
+        self._frozen = None
+
+    def is_frozen(self) -> bool:
+        return any(group.is_frozen() for group in self.groups.values())
+
+    def _pieces(
+        self, nodes: Iterable[bytes], groups: list[GroupDump], producers: Iterable[bytes]
+    ) -> Iterator[bytes]:
+        header = _HEADER.pack(
+            self.first_id.to_bytes(16, "big"),
+            self.last_id.to_bytes(16, "big"),
+            self.max_deleted_id.to_bytes(16, "big"),
+            self.entries_added,
+            len(self.nodes),
+            len(self.groups),
+        )
+        sections: list[Iterable[bytes]] = [[header], nodes]
+        sections += [group.pieces() for group in groups]
         if self._has_extension():
-            parts += [group.dump_extension() for group in self.groups.values()]
-            if self.producers is not None:
-                parts.append(self.producers.dump())
-        return b"".join(parts)
+            sections += [group.extension() for group in groups]
+            sections.append(producers)
+        sections += [group.freeing() for group in groups]
+        return chain.from_iterable(sections)
 
     def free_some(self, items: int) -> int:
         if self.nodes:

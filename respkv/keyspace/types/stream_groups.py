@@ -1,6 +1,7 @@
 """Stream consumer groups: consumers and their pending entries lists (PEL)."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
 from struct import Struct, pack, unpack_from
 from typing import Final
 
@@ -14,6 +15,7 @@ PENDING_BYTES: Final = 225  # measured: an object, a key, two numbers, slots in 
 AGE_KEY_BYTES: Final = 72
 CONSUMER_BYTES: Final = 600
 REBUILT_AT: Final = 1_000  # entries; removing this many one by one costs more than a pass over all
+PIECE_ENTRIES: Final = 1_024  # looking them up takes under a millisecond
 
 _ID_MASK: Final = (1 << 128) - 1
 _HEADER: Final = Struct("<16sqIII")
@@ -44,7 +46,8 @@ class Consumer:
 class Delivery:
     """A pending entry: its consumer, when it was delivered last, and how many times.
 
-    `serial`, and then the id, orders the deliveries of one millisecond.
+    `serial`, and then the id, orders the deliveries of one millisecond. A change begins with
+    `Group.reassign`, which keeps the old state for a running checkpoint.
     """
 
     def __init__(self, consumer: Consumer, time_ms: int, count: int, serial: int = 0) -> None:
@@ -73,6 +76,7 @@ class Group:
         self.serial = 0  # for new deliveries
         # An index of `_age_key`s for XREADGROUP CLAIM. It is built on first use, and node-local.
         self._by_age: SortedIds | None = None
+        self._frozen: FrozenGroup | None = None
 
     def consumer(self, name: bytes, now_ms: int) -> Consumer:
         """Return the consumer of that name, created if necessary, and note that it was seen now."""
@@ -92,6 +96,8 @@ class Group:
 
     def deliver(self, entry_ids: list[int], consumer: Consumer, now_ms: int) -> None:
         """Record the delivery of ascending entries; an already pending one restarts at count 1."""
+        if self._frozen is not None:
+            self._frozen.will_change(entry_ids)
         added: list[int] = []
         serial = self.serial
         for entry_id in entry_ids:
@@ -110,6 +116,8 @@ class Group:
 
     def add(self, entry_id: int, delivery: Delivery) -> None:
         """Add a delivery of an entry that is not pending."""
+        if self._frozen is not None:
+            self._frozen.will_change([entry_id])
         self.deliveries[hashed_id(entry_id)] = delivery
         self.pending.add(entry_id)
         delivery.consumer.pending.add(entry_id)
@@ -123,6 +131,8 @@ class Group:
 
         `in_sequence` orders it between the earlier and the later deliveries of the same time.
         """
+        if self._frozen is not None:
+            self._frozen.will_change([entry_id])
         if self._by_age is not None:
             self._by_age.discard(self._age_key(entry_id, delivery))
         if delivery.consumer is not consumer:
@@ -146,6 +156,8 @@ class Group:
 
     def acknowledge(self, entry_id: int) -> bool:
         """Remove an entry from the PEL (XACK); return whether it was pending."""
+        if self._frozen is not None:
+            self._frozen.will_change([entry_id])
         delivery = self.deliveries.pop(hashed_id(entry_id), None)
         if delivery is None:
             return False
@@ -188,6 +200,8 @@ class Group:
         if consumer is None:
             return 0
         pending = consumer.pending.all()
+        if self._frozen is not None:
+            self._frozen.will_change(pending)
         for entry_id in () if self._by_age is None else pending:
             self.unindex(entry_id)
         for entry_id in pending:
@@ -226,9 +240,10 @@ class Group:
 
     def copy(self) -> "Group":
         """Return an independent copy."""
-        other = load_group(self.dump(), 0)[0]
+        dump = GroupDump(self)
+        other = load_group(b"".join(dump.pieces()), 0)[0]
         if self.has_extension():
-            other.load_extension(self.dump_extension(), 0)
+            other.load_extension(b"".join(dump.extension()), 0)
         return other
 
     def has_extension(self) -> bool:
@@ -236,14 +251,8 @@ class Group:
         consumers = self.consumers.values()
         return self.serial != 0 or any([each.active_ms != each.seen_ms for each in consumers])
 
-    def dump_extension(self) -> bytes:
-        """Return what `dump` leaves out: active times and serials."""
-        numbers = [self.serial, *[consumer.active_ms for consumer in self.consumers.values()]]
-        numbers += [self.deliveries[hashed_id(each)].serial for each in self.pending.all()]
-        return pack(f"<{len(numbers)}q", *numbers)
-
     def load_extension(self, dumped: bytes, at: int) -> int:
-        """Complete a group that was just loaded; return where `dump_extension`'s bytes end."""
+        """Complete a group that was just loaded; return where `GroupDump.extension` ends."""
         count = 1 + len(self.consumers) + len(self.deliveries)
         numbers = iter(unpack_from(f"<{count}q", dumped, at))
         self.serial = next(numbers)
@@ -253,29 +262,113 @@ class Group:
             delivery.serial = next(numbers)
         return at + 8 * count
 
-    def dump(self) -> bytes:
-        """Return the content in the form `load_group` reads."""
-        consumers = list(self.consumers.values())
-        numbers = {owner: number for number, owner in enumerate([*consumers, self.released])}
-        pending = self.pending.all()
-        deliveries = [self.deliveries[hashed_id(entry_id)] for entry_id in pending]
-        count = len(pending)
-        names = pack_items([self.name, *self.consumers])
-        return b"".join((
-            _HEADER.pack(
-                self.last_id.to_bytes(16, "big"), self.entries_read, len(consumers), count, len(names)
-            ),
-            names,
-            pack(f"<{len(consumers)}q", *[consumer.seen_ms for consumer in consumers]),
-            b"".join([entry_id.to_bytes(16, "big") for entry_id in pending]),
-            pack(f"<{count}I", *[numbers[delivery.consumer] for delivery in deliveries]),
-            pack(f"<{count}q", *[delivery.time_ms for delivery in deliveries]),
-            pack(f"<{count}q", *[delivery.count for delivery in deliveries]),
-        ))  # fmt: skip
+    def freeze(self, thaw: ExitStack) -> "GroupDump":
+        """Return the present dump, which can be read until `thaw` is closed."""
+        self._frozen = FrozenGroup(self)
+        thaw.callback(self._thaw)
+        return self._frozen
+
+    def _thaw(self) -> None:
+        self._frozen = None
+
+    def is_frozen(self) -> bool:
+        """Return whether a checkpoint reads the pending entries."""
+        return self._frozen is not None
+
+
+Page = tuple[list[bytes], list[Delivery]]  # adjacent pending entries, with their `hashed_id`s
+
+
+class GroupDump:
+    """Serializes a group that does not change meanwhile."""
+
+    def __init__(self, group: Group) -> None:
+        consumers = list(group.consumers.values())
+        names = pack_items([group.name, *group.consumers])
+        counts = len(consumers), len(group.pending), len(names)
+        header = _HEADER.pack(group.last_id.to_bytes(16, "big"), group.entries_read, *counts)
+        self._head = header + names + _numbers("q", [each.seen_ms for each in consumers])
+        self._extension = _numbers("q", [group.serial, *[each.active_ms for each in consumers]])
+        self._owners = {owner: number for number, owner in enumerate([*consumers, group.released])}
+        self._group = group
+        self._all: list[Page] = []
+
+    def pieces(self) -> Iterator[bytes]:
+        """Yield the content in the form `load_group` reads."""
+        yield self._head
+        for keys, _ in self._pages():
+            yield b"".join(keys)
+        for _, deliveries in self._pages():
+            yield _numbers("I", [self._owners[each.consumer] for each in deliveries])
+        for _, deliveries in self._pages():
+            yield _numbers("q", [each.time_ms for each in deliveries])
+        for _, deliveries in self._pages():
+            yield _numbers("q", [each.count for each in deliveries])
+
+    def extension(self) -> Iterator[bytes]:
+        """Yield what `pieces` leaves out: active times and serials."""
+        yield self._extension
+        for _, deliveries in self._pages():
+            yield _numbers("q", [each.serial for each in deliveries])
+
+    def freeing(self) -> Iterable[bytes]:
+        """Release what was kept for the dump, with an empty piece for each step."""
+        return ()
+
+    def _pages(self) -> Iterable[Page]:
+        if not self._all:
+            keys = list(map(hashed_id, self._group.pending.all()))
+            self._all.append((keys, [self._group.deliveries[key] for key in keys]))
+        return self._all
+
+
+class FrozenGroup(GroupDump):
+    """Serializes a group as it was, from its unchanged entries and copies of the others."""
+
+    def __init__(self, group: Group) -> None:
+        super().__init__(group)
+        self._last_id = group.pending.last() if group.deliveries else -1
+        self._changed = SortedIds()
+        self._before: dict[bytes, Delivery | None] = {}  # None: it was not pending
+
+    def will_change(self, entry_ids: list[int]) -> None:
+        """Keep the state of entries that are about to be delivered, changed or removed."""
+        for entry_id in entry_ids:
+            if entry_id <= self._last_id and (key := hashed_id(entry_id)) not in self._before:
+                old = self._group.deliveries.get(key)
+                self._before[key] = old and Delivery(
+                    old.consumer, old.time_ms, old.count, old.serial
+                )
+                self._changed.add(entry_id)
+
+    def freeing(self) -> Iterable[bytes]:
+        self._last_id = -1
+        while entry_ids := self._changed.pop_last(PIECE_ENTRIES):
+            for _ in entry_ids:
+                self._before.popitem()
+            yield b""
+
+    def _pages(self) -> Iterable[Page]:
+        live, before, start = self._group.deliveries, self._before, 0
+        while start <= self._last_id:
+            ids = self._group.pending.not_below(start, PIECE_ENTRIES)
+            changed = self._changed.not_below(start, PIECE_ENTRIES)
+            ids = sorted(ids + changed)[:PIECE_ENTRIES]
+            start = ids[-1] + 1
+            keys = [each.to_bytes(16, "big") for each in ids if each <= self._last_id]
+            if changed and changed[0] < start:
+                keys = [key for key in dict.fromkeys(keys) if before.get(key, True)]
+                yield keys, [before.get(key) or live[key] for key in keys]
+            else:
+                yield keys, [live[key] for key in keys]
+
+
+def _numbers(code: str, numbers: list[int]) -> bytes:
+    return pack(f"<{len(numbers)}{code}", *numbers)
 
 
 def load_group(dumped: bytes, at: int) -> tuple[Group, int]:
-    """Return the group that `Group.dump` wrote at offset `at`, and where it ends."""
+    """Return the group that `GroupDump.pieces` wrote at offset `at`, and where it ends."""
     last_id, entries_read, consumers, count, name_bytes = _HEADER.unpack_from(dumped, at)
     at += _HEADER.size
     names = unpack_items(dumped, at, 1 + consumers)

@@ -5,11 +5,14 @@ MiB a `LongString`. Every other type is a `Container` subclass in its own module
 does not import. `keyspace/type_table` declares each type to the rest of the code.
 """
 
+from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.frozen import Piece
 
 # The bounds of a container that has a packed form (`keyspace/packed`).
 SMALL_ELEMENTS: Final = 32
@@ -82,6 +85,18 @@ class Container:
         receives those strings as an argument.
         """
         raise NotImplementedError
+
+    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
+        """Return the present dump in pieces, which can be read until `thaw` is closed.
+
+        The value may change meanwhile, but is not frozen again. A type whose dump can take many
+        milliseconds overrides this with a view from `frozen.py`.
+        """
+        return iter([self.dump()])
+
+    def is_frozen(self) -> bool:
+        """Return whether `free_some` must wait, because it would spoil the pieces of `freeze`."""
+        return False
 
     def free_some(self, items: int) -> int:
         """Drop at most `items` elements and return how many were dropped; 0 when none is left."""

@@ -1,13 +1,15 @@
 """The sorted set type: members and scores in dense lists, plus an index ordered by score."""
 
 from array import array
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.frozen import Column, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
@@ -51,6 +53,7 @@ class ZSet(Container):
         position = self.members.positions.get(member, -1)
         if position >= 0:
             self.order.remove(self.scores[position], member)
+            self.members.will_change(position)
             self.scores[position] = score
         else:
             self.members.add(member)
@@ -175,10 +178,18 @@ class ZSet(Container):
         return other
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        count = len(self.members.items)
-        return (
-            pack("<I", count) + pack(f"<{count}d", *self.scores) + packer.pack(self.members.items)
-        )
+        head, columns = self._dump_layout()
+        return dump_columns(head, columns, packer)
+
+    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return self.members.freeze(head, columns, thaw)
+
+    def is_frozen(self) -> bool:
+        return self.members.is_frozen()
+
+    def _dump_layout(self) -> tuple[bytes, list[Column]]:
+        return pack("<I", len(self.members.items)), [self.scores, self.members.items]
 
     def free_some(self, items: int) -> int:
         freed = self.order.free_some(items)
