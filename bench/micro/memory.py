@@ -1,4 +1,4 @@
-"""Compares the keyspace's memory estimate with the growth of the process, per data type.
+"""Compares the estimated memory of cached data with the growth of the process, per data type.
 
     python -m bench.micro.memory [KIND SIZE ELEMENTS]
 
@@ -11,7 +11,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from respkv.commands.table import lookup
+from respkv.keyspace.cache.cache import CACHED_KEY_BYTES
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.memory_estimate import KEY_BYTES
 
 SMALL, LARGE = 8, 100_000  # elements per value
 ELEMENTS = 400_000
@@ -74,6 +76,7 @@ def main() -> None:
         before = rss_bytes()
         keyspace = fill(kind, int(sys.argv[3]))
         grown, estimate = rss_bytes() - before, keyspace.used_bytes()
+        estimate += (CACHED_KEY_BYTES - KEY_BYTES) * keyspace.size()  # as the cache counts keys
         share = 100 * estimate / grown
         print(f"{kind:16} grown {grown:>12,} estimate {estimate:>12,} {share:6.1f} %")
         return

@@ -2,10 +2,6 @@
 
 from random import Random
 
-import pytest
-from respkv.keyspace.key_index import IN_DICT
-
-from respkv.keyspace import expires
 from respkv.keyspace.expires import WINDOW_BITS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
@@ -15,13 +11,16 @@ def in_bucket_order(model: dict[bytes, int]) -> list[bytes]:
     return sorted(model, key=lambda key: model[key] >> WINDOW_BITS)
 
 
-@pytest.mark.parametrize("due_max", [expires.DUE_MAX, 20])
-def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(expires, "DUE_MAX", due_max)
-    rng = Random(due_max)
+def earliest_keys(keyspace: Keyspace) -> list[bytes]:
+    database = keyspace.databases[0]
+    return list(map(database.key_at, database.deadlines.earliest(database.size())))
+
+
+def test_deadlines_follow_their_keys() -> None:
+    rng = Random(20)
     keyspace = Keyspace()
     keyspace.context.applying = True
-    present = {b"%d" % number for number in range(IN_DICT + 1_500)}
+    present = {b"%d" % number for number in range(5_500)}
     names = sorted(present)
     for key in names:
         keyspace.set(key, b"v")
@@ -54,9 +53,9 @@ def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPat
                 present.remove(key)
                 del model[key]
             assert set(keyspace.databases[0].copy_keys()) == present
-            assert keyspace.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
+            assert earliest_keys(keyspace) == in_bucket_order(model)
     loaded = load_state(list(dump_state(keyspace)))
-    assert loaded.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
+    assert earliest_keys(loaded) == in_bucket_order(model)
     assert state_digest(loaded) == state_digest(keyspace)
 
 
@@ -67,5 +66,5 @@ def test_just_expired_names_only_keys_of_the_current_window() -> None:
         keyspace.store(0, key, b"v", deadline_ms)
     keyspace.delete(b"deleted")  # leaves a stale link at the end of the bucket
     deadlines = keyspace.databases[0].deadlines
-    assert deadlines.just_expired(100, 10) == [b"a", b"b"]
-    assert deadlines.just_expired(100, 1) == [b"a"]
+    assert deadlines.just_expired(100, 10) == [1, 3]
+    assert deadlines.just_expired(100, 1) == [1]

@@ -1,4 +1,4 @@
-"""The memory estimate behind `maxmemory` is within 15 % of the process's actual growth."""
+"""The memory estimate behind `cache-memory` is within 15 % of the process's actual growth."""
 
 import subprocess
 import sys

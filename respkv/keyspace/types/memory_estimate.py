@@ -9,8 +9,7 @@ from typing import Final
 
 from respkv.keyspace.types.values import Container, Value
 
-# Overhead of a key and its value: two object headers with rounding (82), a dict entry (40 to 60,
-# depending on load), a list slot (9), and a record in the key index (10 to 30).
+# What each key counts towards `maxmemory`, cached or not: two objects in a dict would take this much.
 KEY_BYTES: Final = 165
 # A record with its share of a page; and a bucket with its window and their dict entry.
 DEADLINE_BYTES: Final = 17

@@ -1,14 +1,16 @@
 """The consistency check detects a diverged replica by its snapshots, and repairs it."""
 
-import contextlib
 import socket
 from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.snapshots.state import dump_state, load_state
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
 from respkv.log.filesystem import RealFileSystem
-from respkv.log.snapshot import SnapshotName, SnapshotWriter, read_snapshot
+from respkv.log.snapshot import SnapshotName
+from respkv.steps import complete, finish
+from respkv.storage.volume import FileSet, Volume
 from respkv.wire.run import encode_command
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import wait_until
@@ -26,7 +28,7 @@ def test_a_diverged_replica_installs_the_leaders_state(tmp_path: Path) -> None:
         wait_until(lambda: read_at_follower(victim, key) == b"right", local_cluster._logs)
         assert victim.call("SAVE") == b"OK"
         victim.stop()
-        change_snapshot(victim.directory, key, b"wrong")
+        change_checkpoint(victim.directory, key, b"wrong")
         local_cluster.start(victim)
         assert read_at_follower(victim, key) == b"wrong"
 
@@ -52,18 +54,15 @@ def read_at_follower(node: LocalNode, key: bytes) -> object:
         return replies_of(connection, 2)[1]
 
 
-def change_snapshot(directory: Path, key: bytes, value: bytes) -> None:
-    """Overwrite a string value in the snapshot that contains the key."""
-    fs = RealFileSystem()
-    for path in directory.glob("snapshot-*"):
-        name = SnapshotName(path.name)
-        keyspace = load_state(list(read_snapshot(fs, str(directory), path.name)))
-        with contextlib.suppress(KeyError):
-            keyspace.databases[0].value_table[key]
-            keyspace.databases[0].value_table[key] = value
-            writer = SnapshotWriter(fs, str(directory), name.partition, name.index, name.term)
-            for chunk in dump_state(keyspace):
-                writer.write(chunk)
-            writer.finish()
+def change_checkpoint(directory: Path, key: bytes, value: bytes) -> None:
+    """Overwrite a string value in the checkpoint that contains the key."""
+    volume = Volume(RealFileSystem(), str(directory))
+    for path in directory.glob("checkpoint-*"):
+        backing = Backing(FileSet(volume, SnapshotName(path.name).partition))
+        keyspace = finish(opening_checkpoint(backing, path.name))
+        if keyspace.contains(key):
+            keyspace.set(key, value)
+            complete(KeyspaceCheckpoint(keyspace).writing(path.name))
+            volume.close_all()
             return
     raise LookupError(key)

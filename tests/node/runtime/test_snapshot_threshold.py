@@ -35,21 +35,20 @@ def test_the_threshold_grows_with_the_snapshots_as_far_as_the_limits_allow(
 
 
 @pytest.mark.system
-def test_only_the_default_threshold_follows_the_size_of_the_snapshots(tmp_path: Path) -> None:
+def test_only_the_default_threshold_follows_the_size_of_rewritten_values(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
 
         def due_at() -> int:
             return int(client.info("persistence")["respkv_snapshot_log_bytes"])
 
         assert client.config_get("snapshot-log-bytes") == {"snapshot-log-bytes": "134217728"}
-        client.set("key", random.Random(1).randbytes(33 * MIB))
-        assert due_at() == 128 * MIB
-        client.save()
-        assert due_at() // MIB == 132
+        assert due_at() == 32 * MIB
         client.config_set("snapshot-log-bytes", "128mb")
+        client.set("key", random.Random(1).randbytes(33 * MIB))
+        client.save()
         assert due_at() == 128 * MIB
         client.config_set("snapshot-log-bytes", "auto")
         assert due_at() // MIB == 132
-        client.flushall()
+        client.set("other", "small")
         client.save()
-        assert due_at() == 128 * MIB
+        assert due_at() == 32 * MIB

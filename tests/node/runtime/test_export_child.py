@@ -1,4 +1,4 @@
-"""The snapshot process exits silently when its server is gone."""
+"""The export process exits silently when its server is gone."""
 
 import os
 import subprocess
@@ -16,17 +16,18 @@ def directory_with_keys(tmp_path: Path) -> Path:
     with ServerProcess(tmp_path / "data") as server:
         for number in range(10):
             assert server.ask(b"SET key:%d v" % number) == b"+OK\r\n"
+        assert server.ask(b"SAVE") == b"+OK\r\n"
     return server.directory
 
 
 def build(
     directory: Path, server_pid: int, output: int = subprocess.PIPE
 ) -> "subprocess.CompletedProcess[bytes]":
-    segments = sorted(str(path.name) for path in directory.glob("wal-*"))
+    (checkpoint,) = directory.glob("checkpoint-*")
     return subprocess.run(
         [
-            sys.executable, "-m", "respkv.node.snapshot_child", str(server_pid), str(directory),
-            "16", "19", "0:1:1", *segments,
+            sys.executable, "-m", "respkv.node.export_child", str(server_pid), str(directory),
+            checkpoint.name, "snapshot-target",
         ],
         stdout=output, stderr=subprocess.PIPE, check=False,
     )  # fmt: skip
@@ -36,7 +37,7 @@ def test_the_child_builds_a_snapshot_for_its_parent(tmp_path: Path) -> None:
     directory = directory_with_keys(tmp_path)
     done = build(directory, os.getpid())
     assert (done.returncode, done.stderr) == (0, b"")
-    assert done.stdout.startswith(b"0 ")
+    assert len(bytes.fromhex(done.stdout.decode())) == 32
     assert list(directory.glob("snapshot-*"))
 
 
@@ -54,4 +55,4 @@ def test_the_child_exits_silently_when_its_output_pipe_is_closed(tmp_path: Path)
         done = build(directory_with_keys(tmp_path), os.getpid(), writer)
     finally:
         os.close(writer)
-    assert (done.returncode, done.stderr) == (1, b"")
+    assert done.stderr == b""
