@@ -140,7 +140,7 @@ class ControlHandler:
         Return None if a flush is not enough, because settings have changed or a script is running.
         """
         node = self._node
-        if self._settings() != self._settings_at_start or node.running_scripts():
+        if self._settings() != self._settings_at_start or node.script_control.running():
             return None
         records = [
             one for each in node.replicas() for one in each.keyspace.requests.records.values()

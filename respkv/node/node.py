@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable, Iterator
 from itertools import count
-from typing import Any, Final
+from typing import Final
 
 from respkv.acl.commands import upgrade_error
 from respkv.commands.table import (
@@ -11,12 +11,11 @@ from respkv.commands.table import (
     Command,
     fast_handlers,
     names_by_handler,
-    resolve_logged,
 )
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
-from respkv.keyspace.cluster_wide.functions import Function, Libraries
+from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.local import Change, KeyStats, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
@@ -44,13 +43,12 @@ from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.script_control import ScriptControl
 from respkv.node.shared_settings import SharedSettings
-from respkv.node.stats.errorstats import error_name
+from respkv.node.stats.counters import NodeStats
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness
-from respkv.node.stats.samples import Samples
 from respkv.node.stats.slowlog import SlowCommandRecorder
-from respkv.replica.admission import busy_error_line
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.core.base import internal_command
@@ -58,10 +56,9 @@ from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.scripts.cache import ScriptCache
-from respkv.scripts.preemption import Run
 from respkv.semantics import SEMANTICS
 from respkv.wire.reply import OK, Reply
-from respkv.wire.run import Argv, encode_command
+from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
@@ -77,11 +74,6 @@ DEBUG_REFUSED_ERROR: Final = (
     b'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can '
     b"run it from a local connection, otherwise you need to set this option in the configuration "
     b"file, and then restart the server."
-)
-UNKILLABLE: Final = (
-    b"UNKILLABLE Sorry the script already executed write commands against the dataset. You can "
-    b"either wait the script termination or kill the server in a hard way using the SHUTDOWN "
-    b"NOSAVE command."
 )
 
 
@@ -119,19 +111,8 @@ class Node:
         self.guarded = True  # commands must take the checked path; see `update_guard`
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
-        self.errors: dict[str, int] = {}
-        self.error_replies = 0
-        self.connections_received = 0
-        self.input_bytes = 0  # from clients
-        self.output_bytes = 0
-        self.socket_reads = 0
-        self.socket_writes = 0
-        self.input_limit_closes = 0  # clients closed by client-query-buffer-limit
-        self.output_limit_closes = 0
+        self.stats = NodeStats()
         self.loaded_keys = 0  # at startup
-        self.samples = Samples()
-        self.connections_rejected = 0
-        self.unknown_outcomes = 0
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
         self.cluster: ClusterService | None = None  # None in standalone mode
         self.progress: LoadingProgress | None = None
@@ -186,7 +167,7 @@ class Node:
         self.script_calls = ScriptCalls(self)
         self.environment.run_on_node = self.script_calls.run
         self.environment.users_changed = self.users.changed
-        self.keyless_scripts = KeylessScripts(
+        keyless = KeylessScripts(
             loop,
             runtime,
             self.cluster_time,
@@ -195,6 +176,7 @@ class Node:
             self.libraries,
             lambda: self.users.rules,
         )
+        self.script_control = ScriptControl(runtime, self.replicas, keyless)
         self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         runtime.notifier = Notifier(self.pubsub, self._keys_changed)
@@ -228,12 +210,12 @@ class Node:
 
     def admit(self, client: Session, is_local: bool) -> bytes:
         """Register a new connection and return b"", or return the error that refuses it."""
-        self.connections_received += 1
+        self.stats.connections_received += 1
         if len(self.clients) >= self.config["maxclients"]:
-            self.connections_rejected += 1
+            self.stats.connections_rejected += 1
             return b"ERR max number of clients reached"
         if self.protected_mode_refuses(is_local):
-            self.connections_rejected += 1
+            self.stats.connections_rejected += 1
             return PROTECTED_MODE_ERROR
         client.reads_followers = self.config["replica-reads"]
         self.clients[client.id] = client
@@ -265,8 +247,7 @@ class Node:
     def forget(self, client: Session) -> None:
         """Remove a closed connection from every service of the node."""
         self.end_blocking(client)
-        if isinstance(self.router, ClusterRouter):
-            self.router.forget(client)
+        self.router.forget(client)
         self.tracking.disable(client)
         self.pubsub.forget(client)
         self.pause.forget(client)
@@ -332,30 +313,25 @@ class Node:
 
     def _notifies_for(self, key: bytes) -> bool:
         """Return whether this node publishes a key's events. In cluster mode only leaders do."""
-        return not isinstance(self.router, ClusterRouter) or self.router.leads(key)
+        return self.router.notifies_for(key)
 
     def _answer(self, client: Session, reply: Reply) -> None:
         self.router.answer(client, reply)
 
     def _drain(self, client: Session) -> None:
         """Move the replies that are ready from the cluster router to the client's buffer."""
-        if isinstance(self.router, ClusterRouter):
-            self.router.drain(client)
+        self.router.drain(client)
 
     def change_users(self, argv: Argv, client: Client) -> None:
         """Submit an ACL change for all partitions. The client receives OK or an error."""
-        router = self.router
         if error := upgrade_error(argv, self.semantics_in_use()):
             client.reply(CommandError(error))
-        elif isinstance(router, ClusterRouter):
-            router.users.submit(argv, client)
         else:
-            router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
+            self.router.change_users(argv, client)
 
     def has_current_acl(self) -> bool:
         """Return whether the ACL in effect is known to be current, without asking other nodes."""
-        router = self.router
-        replica = router.serving_replica() if isinstance(router, ClusterRouter) else router
+        replica = self.router.acl_replica()
         confirmed_version: int = self.users.confirmed_version
         return (
             replica is not None
@@ -378,36 +354,17 @@ class Node:
         reader = InternalClient(
             0, lambda reply: done(not isinstance(reply, CommandError)), lambda: done(False)
         )
-        command, argv = self._barrier_command, [b"RESPKV.USERS", b"", b""]
-        router = self.router
-        if isinstance(router, ClusterRouter):
-            router.calls.read_any(command, argv, reader)
-        else:
-            router.begin_input()
-            router.submit_read(reader, command, [argv])
+        self.router.read_any(self._barrier_command, [b"RESPKV.USERS", b"", b""], reader)
 
     def _count_acks(self, client: Session) -> tuple[int, bool]:
         """Return how many peers have all the client's writes, and whether the count can grow."""
-        router = self.router
-        if isinstance(router, ClusterRouter):
-            return router.acknowledging_replicas(client)
         if self.cluster is None:
             return 0, True
-        if not client.written_index:
-            return sum([node.up for node in self.cluster.view.nodes.values()]) - 1, True
-        return router.followers_holding(client.written_index), True
-
-    def written_indexes(self, client: Session) -> dict[int, int]:
-        """Return the log index of the client's last write in each partition that it wrote to."""
-        if isinstance(self.router, ClusterRouter):
-            return self.router.written_indexes(client)
-        return {0: client.written_index} if client.written_index else {}
-
-    def count_error(self, error: CommandError) -> None:
-        """Count an error reply for INFO errorstats."""
-        name = error_name(error.text, self.errors)
-        self.errors[name] = self.errors.get(name, 0) + 1
-        self.error_replies += 1
+        if self.router.written_indexes(client):
+            return self.router.acknowledging_replicas(client)
+        view = self.cluster.view  # it wrote nothing: count the peers that could hold a replica
+        peers = sum([node.up for number, node in view.nodes.items() if number != view.own_number])
+        return min(view.replication_factor - 1, peers) if self.in_cluster_mode else peers, True
 
     def count_rejected(self, command: Command | None) -> None:
         """Count a command that was refused before it ran. None stands for an unknown command."""
@@ -476,37 +433,6 @@ class Node:
         found = [replica.committed_libraries for replica in self.replicas()]
         return max(found, key=lambda libraries: libraries.version, default=Libraries())
 
-    def running_scripts(self) -> list[Run[Any]]:
-        """Return the long-running scripts and functions, which are preempted between slices."""
-        runs = [replica.paused_run() for replica in self.replicas()]
-        return [*self.keyless_scripts.running, *[run for run in runs if run is not None]]
-
-    def busy_error(self) -> CommandError | None:
-        """Return the BUSY error while a local replica refuses commands because of a script."""
-        if self.runtime.may_be_busy:
-            for replica in self.replicas():
-                if replica.refusals.busy and replica.is_script_running():
-                    return CommandError(replica.refusals.busy)
-            self.runtime.may_be_busy = False
-        return None
-
-    def kill_scripts(self, functions: bool = False) -> None:
-        """Kill this node's running scripts (SCRIPT KILL) or functions (FUNCTION KILL).
-
-        Raises:
-            CommandError: nothing is running, only the other kind is, or the script has written.
-        """
-        running = self.running_scripts()
-        if not running:
-            raise CommandError(b"NOTBUSY No scripts in execution right now.")
-        if any([replica.script_has_written for replica in self.replicas()]):
-            raise CommandError(UNKILLABLE)
-        chosen = [run for run in running if isinstance(run.program, Function) == functions]
-        if not chosen:
-            raise CommandError(busy_error_line(running[0].program))
-        for run in chosen:
-            run.must_abort = True
-
     def call_soon(self, call: Callable[[], None]) -> None:
         """Schedule a callback to run after this turn's replies have been sent."""
         self.loop.call_soon(call)
@@ -538,19 +464,11 @@ class Node:
     def reset_statistics(self) -> None:
         """Reset the counters, for CONFIG RESETSTAT."""
         self.command_stats.reset()
-        self.errors.clear()
-        self.error_replies = 0
+        self.stats = NodeStats(self.stats.unknown_outcomes)
         self.scripts.evicted = 0
-        self.samples = Samples()
         self.users.log.denials.clear()
-        self.socket_reads = self.socket_writes = 0
-        self.input_limit_closes = self.output_limit_closes = 0
         for replica in self.replicas():
             replica.keyspace.local.stats = KeyStats()
-        self.connections_received = 0
-        self.input_bytes = 0
-        self.output_bytes = 0
-        self.connections_rejected = 0
 
 
 def _read_nothing(_: object, argv: Argv) -> Reply:

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
+from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import COMMANDS, FORWARDED, Entry
@@ -28,7 +29,7 @@ from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.speculative_run import Outcome
-from respkv.replica.apply.transaction import execute
+from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
 from respkv.replica.client import Client
 from respkv.replica.core.execution import Executor
@@ -39,6 +40,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
 from respkv.replica.runtime import Peers, Runtime
 from respkv.scripts.preemption import Run
+from respkv.wire.run import Argv, encode_command
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
@@ -270,6 +272,55 @@ class Replica(WritePath):
         if self.leading_term and self.sweeps and not self.is_script_running():
             now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
             self._expirer.sweep(self, now_ms)
+
+    # --- as the router of a node with one partition; `ClusterRouter` has the same methods ------
+
+    def replica_for(self, client: Client, argv: Argv) -> "Replica":
+        """Return the replica that serves a command's keys."""
+        return self
+
+    def acl_replica(self) -> "Replica":
+        """Return the replica that can tell whether the node's ACL is current."""
+        return self
+
+    def holds_queued(self, client: Client, command: Command, argv: Argv) -> bool:
+        """Return False: MULTI needs no leader to queue a command."""
+        return False
+
+    def holds_exec(self, client: Client, transaction: Transaction, argv: Argv) -> bool:
+        """Return False: a transaction waits for a leader in its batch."""
+        return False
+
+    def is_busy_for(self, command: Command, argv: Argv) -> bool:
+        """Return whether a long script holds this partition."""
+        return bool(self.refusals.busy)
+
+    def notifies_for(self, key: bytes) -> bool:
+        """Return True: every node publishes all keyspace events to its own subscribers."""
+        return True
+
+    def change_users(self, argv: Argv, client: Client) -> None:
+        """Submit an ACL change."""
+        self.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
+
+    def read_any(self, command: Command, argv: Argv, client: Client) -> None:
+        """Run a linearizable read."""
+        self.begin_input()
+        self.submit_read(client, command, [argv])
+
+    def written_indexes(self, client: Client) -> dict[int, int]:
+        """Return the log index of the client's last write, if any, by partition."""
+        return {0: client.written_index} if client.written_index else {}
+
+    def acknowledging_replicas(self, client: Client) -> tuple[int, bool]:
+        """Return how many peers hold the client's writes on disk; that may always rise."""
+        return self.followers_holding(client.written_index), True
+
+    def drain(self, client: Client) -> None:
+        """Do nothing: replies go straight to the client's buffer."""
+
+    def forget(self, client: Client) -> None:
+        """Do nothing: the client holds its own state."""
 
     # --- leadership --------------------------------------------------------------------------
 

@@ -198,7 +198,7 @@ def waitaof(session: Connection, argv: Argv) -> Reply:
     local, replicas, timeout_ms = parse_waitaof(argv)
 
     def block() -> None:
-        written, changed = node.written_indexes(session), partial(waits.poll_client, session)
+        written, changed = node.router.written_indexes(session), partial(waits.poll_client, session)
         call = FsyncWait(node.fsync_checks, written, local, replicas, changed)
         waits.block(session, call.progress, timeout_ms)
 

@@ -22,7 +22,6 @@ from respkv.network.reply_reader import ReplyReader, read_reply, send_request
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.routing.router import ClusterRouter
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
@@ -112,8 +111,7 @@ def _after_keys(argv: Argv) -> int:
 def migrate(session: Connection, argv: Argv) -> Reply:
     """Start the migration once the client's earlier commands are answered; later ones wait."""
     options = MigrateOptions(argv)
-    router = session.node.router
-    replica = router.replica_for(session, argv) if isinstance(router, ClusterRouter) else router
+    replica = session.node.router.replica_for(session, argv)
     if replica is None:
         return LATER  # the command waits for a leader, and is run again then
     task = MigrationTask(session, replica, options)

@@ -60,7 +60,7 @@ def script_flush(session: Connection, argv: Argv) -> Reply:
 @command(name="SCRIPT|KILL", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
 def script_kill(session: Connection, argv: Argv) -> Reply:
-    session.node.kill_scripts()
+    session.node.script_control.kill()
     return OK
 
 
@@ -79,7 +79,7 @@ declare_help("SCRIPT", flags=CONNECTION, group="scripting")
 @command(name="FUNCTION|KILL", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
 def function_kill(session: Connection, argv: Argv) -> Reply:
-    session.node.kill_scripts(functions=True)
+    session.node.script_control.kill(functions=True)
     return OK
 
 
@@ -88,7 +88,7 @@ def function_kill(session: Connection, argv: Argv) -> Reply:
 def function_stats(session: Connection, argv: Argv) -> Reply:
     node = session.node
     running: Reply = None
-    for run in node.running_scripts():
+    for run in node.script_control.running():
         if not isinstance(run.program, Function):
             raise CommandError(busy_error_line(run.program))
         running = {

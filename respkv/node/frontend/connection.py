@@ -103,8 +103,8 @@ class Connection(Dispatcher):
         """
         if self.closing:
             return
-        self.node.input_bytes += len(data)
-        self.node.socket_reads += 1
+        self.node.stats.input_bytes += len(data)
+        self.node.stats.socket_reads += 1
         if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
                 self._read(data)
@@ -119,9 +119,9 @@ class Connection(Dispatcher):
     def _check_input(self) -> None:
         """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
         size = self.input_bytes()
-        self.node.samples.input_buffer.note(size)
+        self.node.stats.samples.input_buffer.note(size)
         if size > self.node.config["client-query-buffer-limit"]:
-            self.node.input_limit_closes += 1
+            self.node.stats.input_limit_closes += 1
             self.abort()
 
     def _read(self, data: bytes) -> None:
@@ -325,7 +325,7 @@ class Connection(Dispatcher):
     def reply(self, reply: Reply) -> None:
         """Append one reply, unless CLIENT REPLY suppresses it."""
         if is_error(reply):
-            self.node.count_error(reply)
+            self.node.stats.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)
             if not isinstance(reply, Several):  # subscription confirmations are never muted
@@ -372,7 +372,7 @@ class Connection(Dispatcher):
 
     def count_error(self, error: CommandError) -> None:
         """Count an error inside the reply to a transaction."""
-        self.node.count_error(error)
+        self.node.stats.count_error(error)
 
     def send_replies(self) -> None:
         """Write `replies` to the socket, and enforce the output buffer limit."""
@@ -424,8 +424,8 @@ class Connection(Dispatcher):
     def _send(self, data: bytes) -> None:
         if self._writer is None or not self._writer.send(data):
             return
-        self.node.output_bytes += len(data)
-        self.node.socket_writes += 1
+        self.node.stats.output_bytes += len(data)
+        self.node.stats.socket_writes += 1
         if self._reads_slowly or self.node.limits_output or self.subscriptions is not None:
             self.check_output()
 
@@ -483,16 +483,16 @@ class Connection(Dispatcher):
         limit = self.output_limit
         size = self.output_bytes()
         if size:
-            self.node.samples.output_buffer.note(size)
+            self.node.stats.samples.output_buffer.note(size)
         if limit.hard and size > limit.hard:
-            self.node.output_limit_closes += 1
+            self.node.stats.output_limit_closes += 1
             self.abort()
         elif not limit.soft or size <= limit.soft:
             self._over_soft_since = 0.0
         elif not self._over_soft_since:
             self._over_soft_since = time.monotonic()
         elif time.monotonic() - self._over_soft_since > limit.seconds:
-            self.node.output_limit_closes += 1
+            self.node.stats.output_limit_closes += 1
             self.abort()
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
@@ -515,7 +515,7 @@ class Connection(Dispatcher):
     def close_unknown(self) -> None:
         """Send the known replies and close, because the next command's outcome is unknown."""
         if not self._transport.is_closing():
-            self.node.unknown_outcomes += 1
+            self.node.stats.unknown_outcomes += 1
             self.close_now()
 
     def quit(self) -> None:

@@ -358,7 +358,11 @@ class Dispatcher(Session):
             node.router.submit_watch(self, self.multi.watches, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
             self._retry_soon(command, argv)
-        elif name == b"PING" and (busy := node.busy_error()) and node.router.is_idle(self):
+        elif (
+            name == b"PING"
+            and (busy := node.script_control.busy_error())
+            and node.router.is_idle(self)
+        ):
             node.router.answer(self, busy)  # health checks rely on it
         else:
             began = _clock()

@@ -5,7 +5,6 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.generic.sort import is_logged
-from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import (
     ALLOW_BUSY,
     CONNECTION,
@@ -165,32 +164,16 @@ class Multi:
             or (command.name == b"CONFIG|REWRITE" and node.config.rewrites_users)
         ):
             raise CommandError(b"ERR Command not allowed inside a transaction")
-        if (
-            isinstance(router, ClusterRouter)
-            and is_routed(command)
-            and router.holds_queued(session, command, argv)
-        ):
+        if router.holds_queued(session, command, argv):
             return True
         if node.memory.refuses:  # the queue could otherwise grow without bound
             raise CommandError(OUT_OF_MEMORY)
         # A client that is not idle may be waiting for its own script.
         if node.runtime.may_be_busy and not command.flags & ALLOW_BUSY and router.is_idle(session):
-            self._check_not_busy(command, argv)
+            error = node.script_control.busy_error()
+            if error is not None and router.is_busy_for(command, argv):
+                raise error
         return False
-
-    def _check_not_busy(self, command: Command, argv: Argv) -> None:
-        """Raise BUSY if a long script holds the command's partition."""
-        router, error = self._node.router, self._node.busy_error()
-        if error is None:
-            return
-        if isinstance(router, ClusterRouter):
-            slot = slot_of_command(command, argv) if is_routed(command) else -1
-            if slot < 0:
-                return
-            replica = router.replicas.get(router.view.partition_of_slot[slot])
-            if replica is None or not replica.refusals.busy:
-                return
-        raise error
 
     def execute(self, session: Session, argv: Argv) -> None:
         """Submit the transaction, for EXEC or for the RESPKV.ONCE that wraps it."""
@@ -206,7 +189,7 @@ class Multi:
         transaction.watches = self.watches
         if self.needs_recheck and session.permissions is not None:
             self._refuse_queued(session, transaction)
-        if isinstance(router, ClusterRouter) and router.holds_exec(session, transaction, argv):
+        if router.holds_exec(session, transaction, argv):
             return
         if len(argv) > 1:
             self._add_ticket(session, transaction, argv)

@@ -55,7 +55,7 @@ class StreamedOutput:
                 part = reply.next_part()
             except Exception as error:
                 answer = error_reply(error, [])
-                node.count_error(answer)
+                node.stats.count_error(answer)
                 reply.end_with(answer)
                 part = b""
             if part:

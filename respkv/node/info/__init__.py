@@ -283,7 +283,9 @@ def _modules(node: Node) -> Fields:
 
 
 def _errorstats(node: Node) -> Fields:
-    return {f"errorstat_{name}": f"count={count}" for name, count in sorted(node.errors.items())}
+    return {
+        f"errorstat_{name}": f"count={count}" for name, count in sorted(node.stats.errors.items())
+    }
 
 
 def _cluster(node: Node) -> Fields:

@@ -24,35 +24,35 @@ def take_sample(node: Node) -> None:
     """Sample the counters behind the instantaneous fields. Called once a tick."""
     memory = node.memory
     is_over_limit = memory.limit_bytes > 0 and memory.used_bytes() > memory.limit_bytes
-    node.samples.add(node.runtime.monotonic_ms(), _totals(node), is_over_limit)
+    node.stats.samples.add(node.runtime.monotonic_ms(), _totals(node), is_over_limit)
 
 
 def _totals(node: Node) -> Totals:
     received, sent = node.cluster.peer_bytes if node.cluster is not None else (0, 0)
     commands = sum(node.command_stats.calls().values())
-    return Totals(commands, node.input_bytes, node.output_bytes, received, sent)
+    return Totals(commands, node.stats.input_bytes, node.stats.output_bytes, received, sent)
 
 
 def stats_fields(node: Node) -> dict[str, object]:
     """Return the stats section."""
     keyspaces = [replica.keyspace for replica in node.replicas()]
-    tracking, samples, denials = node.tracking, node.samples, node.users.log.denials
+    tracking, samples, denials = node.tracking, node.stats.samples, node.users.log.denials
     totals, rates = _totals(node), samples.rates()
     spent = node.command_stats.spent
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
     return {
-        "total_connections_received": node.connections_received,
+        "total_connections_received": node.stats.connections_received,
         "total_commands_processed": totals.commands,
         "instantaneous_ops_per_sec": rates.commands,
-        "total_net_input_bytes": node.input_bytes,
-        "total_net_output_bytes": node.output_bytes,
+        "total_net_input_bytes": node.stats.input_bytes,
+        "total_net_output_bytes": node.stats.output_bytes,
         "total_net_repl_input_bytes": totals.peer_input_bytes,
         "total_net_repl_output_bytes": totals.peer_output_bytes,
         "instantaneous_input_kbps": f"{rates.input_bytes / 1024:.2f}",
         "instantaneous_output_kbps": f"{rates.output_bytes / 1024:.2f}",
         "instantaneous_input_repl_kbps": f"{rates.peer_input_bytes / 1024:.2f}",
         "instantaneous_output_repl_kbps": f"{rates.peer_output_bytes / 1024:.2f}",
-        "rejected_connections": node.connections_rejected,
+        "rejected_connections": node.stats.connections_rejected,
         "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
         "expired_keys": sum([keyspace.local.stats.expired for keyspace in keyspaces]),
         **dict.fromkeys(
@@ -87,19 +87,19 @@ def stats_fields(node: Node) -> dict[str, object]:
         "tracking_total_keys": len(tracking.readers),
         "tracking_total_items": tracking.items,
         "tracking_total_prefixes": len(tracking.prefixes),
-        "total_error_replies": node.error_replies,
+        "total_error_replies": node.stats.error_replies,
         "unexpected_error_replies": transaction.internal_errors,
         "dump_payload_sanitizations": spent.get("restore", CommandTimes()).calls,
-        "total_reads_processed": node.socket_reads,
-        "total_writes_processed": node.socket_writes,
-        "client_query_buffer_limit_disconnections": node.input_limit_closes,
-        "client_output_buffer_limit_disconnections": node.output_limit_closes,
+        "total_reads_processed": node.stats.socket_reads,
+        "total_writes_processed": node.stats.socket_writes,
+        "client_query_buffer_limit_disconnections": node.stats.input_limit_closes,
+        "client_output_buffer_limit_disconnections": node.stats.output_limit_closes,
         "acl_access_denied_auth": denials[PASSWORD],
         "acl_access_denied_cmd": denials[denial.COMMAND],
         "acl_access_denied_key": denials[denial.KEY],
         "acl_access_denied_channel": denials[denial.CHANNEL],
         **dict.fromkeys(_ALWAYS_ZERO, 0),
-        "respkv_unknown_outcomes": node.unknown_outcomes,
+        "respkv_unknown_outcomes": node.stats.unknown_outcomes,
         "respkv_internal_errors": transaction.internal_errors,
         "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),
     }

@@ -168,7 +168,7 @@ class Partitions:
             self._node.environment.slots_per_partition = SLOTS // self.view.partitions
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
-                self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,
+                self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
                 self._node.command_stats,
             )  # fmt: skip
         else:

@@ -34,6 +34,7 @@ from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
+from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.semantics import LEADER_RPC_SEMANTICS
@@ -184,6 +185,8 @@ class ClusterRouter:
             CommandError: its keys span several slots, another node leads their slot, or the
                 command needs a fan-out.
         """
+        if not is_routed(command):
+            return False
         if command.name in FAN_OUT_COMMANDS:
             raise KeylessInTransaction
         slot = slot_of_command(command, argv)
@@ -225,6 +228,20 @@ class ClusterRouter:
             return True
         raise error
 
+    def is_busy_for(self, command: Command, argv: Argv) -> bool:
+        """Return whether a long script holds the command's partition."""
+        slot = slot_of_command(command, argv) if is_routed(command) else UNROUTED
+        replica = None if slot == UNROUTED else self.replicas.get(self._partition_of_slot[slot])
+        return replica is not None and replica.is_busy_for(command, argv)
+
+    def change_users(self, argv: Argv, client: Client) -> None:
+        """Submit an ACL change for all partitions."""
+        self.users.submit(argv, client)
+
+    def read_any(self, command: Command, argv: Argv, client: Client) -> None:
+        """Run a linearizable read on any local replica."""
+        self.calls.read_any(command, argv, client)
+
     def written_indexes(self, connection: Session) -> dict[int, int]:
         """Return the log index of the client's last write in each partition that it wrote to."""
         sources = self._reply_order(connection).partition_clients.values()
@@ -234,19 +251,12 @@ class ClusterRouter:
         """Return how many peers hold the client's writes on disk, and whether that may still rise.
 
         Once this node stops leading one of the partitions, it sees no further acknowledgements
-        there. For a client that wrote nothing, the peers that could hold a replica are counted.
+        there. The client must have written.
         """
         written = [
             (self.replicas.get(partition), index)
             for partition, index in self.written_indexes(connection).items()
         ]
-        if not written:
-            others = [
-                node.up
-                for number, node in self.view.nodes.items()
-                if number != self.view.own_number
-            ]
-            return min(self.view.replication_factor - 1, sum(others)), True
         majority = self.view.replication_factor // 2  # lower bound if the replica has moved away
         return (
             min(
@@ -377,7 +387,11 @@ class ClusterRouter:
         """Return whether this node leads the slot of a key or shard channel."""
         return self._leading(slot_of(key)) is not None
 
-    def serving_replica(self) -> Replica | None:
+    def notifies_for(self, key: bytes) -> bool:
+        """Return whether this node publishes a key's events: only its leader does."""
+        return self.leads(key)
+
+    def acl_replica(self) -> Replica | None:
         """Return any local replica that leads its partition and can serve reads, or None."""
         for replica in self.replicas.values():
             if replica.serving:

@@ -168,7 +168,7 @@ class SimulatedNode(Machine):
             for manager in self.snapshot_managers.values():
                 self.world.count("snapshots installed", manager.installed)
             self.world.count(
-                "connections closed with an unknown outcome", self.node.unknown_outcomes
+                "connections closed with an unknown outcome", self.node.stats.unknown_outcomes
             )
 
     def guard(self, call: Callable[[], object]) -> None:
@@ -224,7 +224,7 @@ class SimulatedNode(Machine):
     def _kill_scripts(self) -> None:
         """Kill the running scripts, as SCRIPT KILL does."""
         try:
-            self.node.kill_scripts()
+            self.node.script_control.kill()
         except CommandError as error:
             self.world.count("scripts unkillable", error.text.startswith(b"UNKILLABLE"))
         else:

@@ -1,0 +1,46 @@
+"""The node's counters of connections, traffic and error replies, for INFO."""
+
+from collections.abc import Collection
+from typing import Final
+
+from respkv.errors import CommandError
+from respkv.node.stats.samples import Samples
+
+ERROR_NAMES_MAX: Final = 1_000
+_LINE_ENDS: Final = bytes.maketrans(b"\r\n", b"  ")  # the same replacement as in the reply
+_UNSAFE: Final = bytes.maketrans(b"#:", b"__")
+
+
+class NodeStats:
+    """Counts since the start, or since CONFIG RESETSTAT, which replaces the instance."""
+
+    def __init__(self, unknown_outcomes: int = 0) -> None:
+        self.unknown_outcomes = unknown_outcomes  # carried over: it counts since the start
+        self.connections_received = 0
+        self.connections_rejected = 0
+        self.input_bytes = 0  # from clients
+        self.output_bytes = 0
+        self.socket_reads = 0
+        self.socket_writes = 0
+        self.input_limit_closes = 0  # clients closed by client-query-buffer-limit
+        self.output_limit_closes = 0
+        self.errors: dict[str, int] = {}
+        self.error_replies = 0
+        self.samples = Samples()
+
+    def count_error(self, error: CommandError) -> None:
+        """Count an error reply for INFO errorstats."""
+        name = error_name(error.text, self.errors)
+        self.errors[name] = self.errors.get(name, 0) + 1
+        self.error_replies += 1
+
+
+def error_name(message: bytes, known: Collection[str]) -> str:
+    """Return an error's code for INFO: its first word, made safe for a field name.
+
+    As in Redis, an error that does not start with a word of at most 30 bytes counts as ERR. Scripts
+    can invent error codes, so the number of distinct codes is limited.
+    """
+    word, space, _ = message.rstrip(b"\r\n")[:31].translate(_LINE_ENDS).partition(b" ")
+    name = word.translate(_UNSAFE).decode(errors="replace") if space else "ERR"
+    return name if name in known or len(known) < ERROR_NAMES_MAX else "ERR"
