@@ -1,5 +1,7 @@
 """CLIENT TRACKING and CLIENT UNBLOCK on three nodes, where replies come from many partitions."""
 
+import json
+
 import pytest
 
 from tests.harness.client import Client
@@ -40,3 +42,25 @@ def test_client_unblock_works_on_a_call_that_has_just_blocked(
             pass
         assert other.call(b"CLIENT", b"UNBLOCK", number) == 1
         assert waiting.reply() is None
+
+
+def test_a_partition_that_moves_to_a_node_reports_its_changes() -> None:
+    options = ("--notify-keyspace-events", "E$", "--cluster-partitions", "4")
+    with SimulatedCluster(*options, count=4) as cluster:
+        node = cluster.nodes[0]
+        reader = node.raw_client(resp=3)
+        reader.call("CLIENT", "TRACKING", "ON")
+        listener = node.raw_client()
+        listener.call("SUBSCRIBE", "__keyevent@0__:set")
+        address = f"127.0.0.1:{node.port}"
+        for request in (["DRAIN", address], ["ADD", address]):
+            assert json.loads(node.call("RESPKV.MEMBERS", *request))["moves"]
+            cluster.advance(2)
+            cluster.wait_settled()
+        key = cluster.key_led_by(node)
+        assert reader.call("GET", key) is None
+        assert node.call("SET", key, "new") == b"OK"
+        assert listener.reply() == [b"message", b"__keyevent@0__:set", key]
+        while (push := reader.reply()) == [b"invalidate", None]:  # from the moves
+            pass
+        assert push == [b"invalidate", [key]]

@@ -125,6 +125,7 @@ class Partitions:
         self.groups[partition] = replica
         if partition != METADATA:
             self.replicas[partition] = replica
+            self._node.tracking.update_watching()
         self.pairs.add(partition, replica.raft)
         self.snapshot_managers[partition] = SnapshotManager(
             replica, runtime.wal, runtime.log_writer, runtime, self._fs, self._directory
