@@ -113,7 +113,7 @@ def migrate(session: Connection, argv: Argv) -> Reply:
     options = MigrateOptions(argv)
     replica = session.node.router.replica_for(session, argv)
     if replica is None:
-        return LATER  # the command waits for a leader, and is run again then
+        return LATER  # the router has rejected the command, or holds it for a leader
     task = MigrationTask(session, replica, options)
     session.block_when_answered(lambda: session.node.process.spawn(task.run()))
     return LATER

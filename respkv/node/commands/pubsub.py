@@ -79,10 +79,10 @@ def publish(session: Connection, argv: Argv) -> Reply:
 
 
 def _is_served(session: Connection, argv: Argv) -> bool:
-    """Return whether this node leads the channels' slot; False: the command is held for a leader.
+    """Return whether this node leads the channels' slot; False: the command is held or rejected.
 
     Raises:
-        CommandError: another node leads the slot, or the channels span several slots.
+        SlotNotServed: the node is still loading.
     """
     router = session.node.router
     if isinstance(router, ClusterRouter):

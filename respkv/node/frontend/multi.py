@@ -128,6 +128,8 @@ class Multi:
                 return
         except CommandError as error:
             self.is_broken = True
+            node.command_stats.call(command.display_name, -1)  # the dispatcher has counted it
+            node.count_rejected(command)
             router.answer(session, error)
             return
         if command.name == b"SELECT":

@@ -197,15 +197,13 @@ class ClusterRouter:
         return self._waits_for_leader(connection, slot, argv)
 
     def replica_for(self, connection: Session, argv: Argv) -> Replica | None:
-        """Return the replica that serves a command's keys, or None if it is held for a leader.
-
-        Raises:
-            CommandError: the keys span several slots, or another node leads their slot.
-        """
-        slot = slot_of_command(resolve(argv), argv)
-        if self._waits_for_leader(connection, slot, argv):
+        """Return the replica that serves a command's keys; None if it was held or rejected."""
+        try:
+            slot = slot_of_command(resolve(argv), argv)
+            return None if self._waits_for_leader(connection, slot, argv) else self._leading(slot)
+        except CommandError as error:
+            self._reject(connection, error)
             return None
-        return self._leading(slot)
 
     def holds_exec(self, connection: Session, transaction: Transaction, argv: Argv) -> bool:
         """Return whether EXEC is held for a leader; `submit_transaction` handles redirects."""
