@@ -58,9 +58,22 @@ def test_a_partition_that_moves_to_a_node_reports_its_changes() -> None:
             cluster.advance(2)
             cluster.wait_settled()
         key = cluster.key_led_by(node)
-        assert reader.call("GET", key) is None
+        reader.send("GET", key)
+        while reader.reply() == [b"invalidate", None]:  # from the moves
+            pass
         assert node.call("SET", key, "new") == b"OK"
         assert listener.reply() == [b"message", b"__keyevent@0__:set", key]
-        while (push := reader.reply()) == [b"invalidate", None]:  # from the moves
-            pass
-        assert push == [b"invalidate", [key]]
+        assert reader.reply() == [b"invalidate", [key]]
+
+
+def test_a_partition_that_leaves_a_node_invalidates_the_caches_of_its_clients() -> None:
+    with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:
+        node = cluster.nodes[0]
+        reader, key = node.raw_client(resp=3), cluster.key_led_by(node)
+        reader.call("CLIENT", "TRACKING", "ON")
+        assert reader.call("GET", key) is None
+        node.call("RESPKV.MEMBERS", "DRAIN", f"127.0.0.1:{node.port}")
+        cluster.advance(2)
+        cluster.wait_settled()
+        assert cluster.at_leader(b"SET", key, b"new") == b"OK"
+        assert reader.call("PING") == [b"invalidate", None]

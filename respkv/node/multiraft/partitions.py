@@ -144,7 +144,8 @@ class Partitions:
     def close(self, partition: int, then: Callable[[], None]) -> None:
         """Delete the local replica of a partition. `then` is called once that is durable."""
         replica, manager = self.groups.pop(partition), self.snapshot_managers.pop(partition)
-        self.replicas.pop(partition, None)
+        if self.replicas.pop(partition, None) is not None:
+            self._node.tracking.invalidate_all()  # this node will not see further changes
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
 
