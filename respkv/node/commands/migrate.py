@@ -21,7 +21,7 @@ from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
@@ -113,7 +113,7 @@ def migrate(session: Connection, argv: Argv) -> Reply:
     options = MigrateOptions(argv)
     replica = session.node.router.replica_for(session, argv)
     if replica is None:
-        return LATER  # the router has rejected the command, or holds it for a leader
+        return LATER_UNTIMED  # the router has rejected the command, or holds it for a leader
     task = MigrationTask(session, replica, options)
     session.block_when_answered(lambda: session.node.process.spawn(task.run()))
     return LATER

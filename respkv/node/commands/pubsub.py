@@ -17,7 +17,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, SlotNotServed
 from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.dispatch import LATER_UNTIMED
 from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind
 from respkv.node.pubsub.pattern_index import channel_matcher
 from respkv.node.routing.router import ClusterRouter
@@ -100,7 +100,7 @@ def _ssubscribe_in_transaction(session: Connection, argv: Argv) -> Reply:
          in_transaction=_ssubscribe_in_transaction)  # fmt: skip
 def ssubscribe(session: Connection, argv: Argv) -> Reply:
     """Subscribe to shard channels, for as long as this node leads their slot."""
-    return _subscribe(session, SHARD, argv[1:]) if _is_served(session, argv) else LATER
+    return _subscribe(session, SHARD, argv[1:]) if _is_served(session, argv) else LATER_UNTIMED
 
 
 def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
@@ -112,7 +112,7 @@ def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
 def sunsubscribe(session: Connection, argv: Argv) -> Reply:
     """Unsubscribe from the given shard channels, or from all."""
     if len(argv) > 1 and not _is_served(session, argv):
-        return LATER
+        return LATER_UNTIMED
     return _unsubscribe(session, SHARD, argv[1:])
 
 
@@ -124,7 +124,7 @@ def _spublish_here(session: Connection, argv: Argv) -> Reply:
          access=_SHARD_CHANNEL, in_transaction=_spublish_here)  # fmt: skip
 def spublish(session: Connection, argv: Argv) -> Reply:
     """Publish a message to a shard channel; return the number of receivers."""
-    return _spublish_here(session, argv) if _is_served(session, argv) else LATER
+    return _spublish_here(session, argv) if _is_served(session, argv) else LATER_UNTIMED
 
 
 # --- PUBSUB --------------------------------------------------------------------------------------

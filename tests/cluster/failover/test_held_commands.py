@@ -71,8 +71,8 @@ def test_a_redirected_command_counts_only_as_rejected(cluster: SimulatedCluster)
     assert codes == [*["MOVED"] * 5, "CROSSSLOT", "ERR", "EXECABORT"]
     for command in alone + queued:
         stats = parse_info_value(node.info("commandstats")[f"cmdstat_{command.split()[0].lower()}"])
-        counts = [int(stats[name]) for name in ("calls", "rejected_calls", "failed_calls")]
-        assert counts == [0, 1, 0], command
+        counts = [int(stats[name]) for name in ("calls", "rejected_calls", "failed_calls", "usec")]
+        assert counts == [0, 1, 0, 0], command
 
 
 def test_held_commands_run_in_order_once_there_is_a_leader(cluster: SimulatedCluster) -> None:
