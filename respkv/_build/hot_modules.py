@@ -34,7 +34,7 @@ OTHERS = {
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
-    "commands/streams/": ("append", "ids"),
+    "commands/streams/": ("append", "ids", "lookup"),
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
