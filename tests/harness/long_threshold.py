@@ -13,7 +13,10 @@ _NAMES = {"LONG_ITEMS": streamed_reply.LONG_ITEMS, "LONG_CANDIDATES": query.LONG
 @contextlib.contextmanager
 def lowered_threshold(lowered: bool) -> Iterator[None]:
     """If `lowered`, make replies incremental from two items on, within the `with` block."""
-    _set_threshold(2 if lowered else 0)
+    if not lowered:
+        yield
+        return
+    _set_threshold(2)
     try:
         yield
     finally:
@@ -25,5 +28,5 @@ def _set_threshold(items: int) -> None:
     for path, module in list(sys.modules.items()):
         if path.startswith("respkv."):
             for name, usual in _NAMES.items():
-                if hasattr(module, name):
+                if name in vars(module):  # a failing `hasattr` is slow
                     setattr(module, name, items or usual)
