@@ -15,7 +15,7 @@ GROUPS = {
     "Simulations": {
         "simulation": "tests.simulation.__main__",
         "gray": "tests.simulation.gray.__main__",
-        "directed": "tests.simulation.directed",
+        "directed": "tests.simulation.gray.directed",
         "growth": "tests.simulation.growth",
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",

@@ -10,7 +10,7 @@ occurred, or if too few operations succeeded after healing.
 import sys
 import time
 
-from tests.simulation.directed import add_rare_events
+from tests.simulation.gray.directed import add_rare_events
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES, SHARES, profile_of, share_of
 from tests.simulation.report import MANY_SEEDS

@@ -51,7 +51,6 @@ SIMULATOR_MODULES = sorted(
     for path in Path(__file__).parent.rglob("[!_]*.py")
     if not path.name.startswith("test_")
     and path.parent.name != "gray"
-    and path.stem != "directed"
     and path.stem
     not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
 )
