@@ -1,5 +1,7 @@
 """CLIENT TRACKING and CLIENT UNBLOCK on three nodes, where replies come from many partitions."""
 
+import json
+
 import pytest
 
 from tests.harness.client import Client
@@ -40,3 +42,38 @@ def test_client_unblock_works_on_a_call_that_has_just_blocked(
             pass
         assert other.call(b"CLIENT", b"UNBLOCK", number) == 1
         assert waiting.reply() is None
+
+
+def test_a_partition_that_moves_to_a_node_reports_its_changes() -> None:
+    options = ("--notify-keyspace-events", "E$", "--cluster-partitions", "4")
+    with SimulatedCluster(*options, count=4) as cluster:
+        node = cluster.nodes[0]
+        reader = node.raw_client(resp=3)
+        reader.call("CLIENT", "TRACKING", "ON")
+        listener = node.raw_client()
+        listener.call("SUBSCRIBE", "__keyevent@0__:set")
+        address = f"127.0.0.1:{node.port}"
+        for request in (["DRAIN", address], ["ADD", address]):
+            assert json.loads(node.call("RESPKV.MEMBERS", *request))["moves"]
+            cluster.advance(2)
+            cluster.wait_settled()
+        key = cluster.key_led_by(node)
+        reader.send("GET", key)
+        while reader.reply() == [b"invalidate", None]:  # from the moves
+            pass
+        assert node.call("SET", key, "new") == b"OK"
+        assert listener.reply() == [b"message", b"__keyevent@0__:set", key]
+        assert reader.reply() == [b"invalidate", [key]]
+
+
+def test_a_partition_that_leaves_a_node_invalidates_the_caches_of_its_clients() -> None:
+    with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:
+        node = cluster.nodes[0]
+        reader, key = node.raw_client(resp=3), cluster.key_led_by(node)
+        reader.call("CLIENT", "TRACKING", "ON")
+        assert reader.call("GET", key) is None
+        node.call("RESPKV.MEMBERS", "DRAIN", f"127.0.0.1:{node.port}")
+        cluster.advance(2)
+        cluster.wait_settled()
+        assert cluster.at_leader(b"SET", key, b"new") == b"OK"
+        assert reader.call("PING") == [b"invalidate", None]

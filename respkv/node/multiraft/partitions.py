@@ -120,6 +120,7 @@ class Partitions:
         self.groups[partition] = replica
         if partition != METADATA:
             self.replicas[partition] = replica
+            self._node.tracking.update_watching()
         self.pairs.add(partition, replica.raft)
         self.snapshot_managers[partition] = SnapshotManager(replica)
         self.snapshot_managers[partition].rate_limiter = self._pace
@@ -136,7 +137,8 @@ class Partitions:
     def close(self, partition: int, then: Callable[[], None]) -> None:
         """Delete the local replica of a partition. `then` is called once that is durable."""
         replica, manager = self.groups.pop(partition), self.snapshot_managers.pop(partition)
-        self.replicas.pop(partition, None)
+        if self.replicas.pop(partition, None) is not None:
+            self._node.tracking.invalidate_all()  # this node will not see further changes
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
 
@@ -161,7 +163,7 @@ class Partitions:
             self._node.environment.slots_per_partition = SLOTS // self.view.partitions
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
-                self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,
+                self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
                 self._node.command_stats,
             )  # fmt: skip
         else:
