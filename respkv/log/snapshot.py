@@ -64,11 +64,10 @@ def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> 
             fs.remove(join(directory, snapshot.name))
 
 
-def remove_all(fs: FileSystem, directory: str, partition: int) -> None:
-    """Remove every snapshot and manifest of a partition, including unfinished ones."""
-    for name in fs.names(directory):
-        if name.startswith((f"{SNAPSHOT_PREFIX}{partition}-", f"{CHECKPOINT_PREFIX}{partition}-")):
-            fs.remove(join(directory, name))
+def all_names(fs: FileSystem, directory: str, partition: int) -> list[str]:
+    """Return every snapshot and manifest of a partition, including unfinished ones."""
+    prefixes = f"{SNAPSHOT_PREFIX}{partition}-", f"{CHECKPOINT_PREFIX}{partition}-"
+    return [name for name in fs.names(directory) if name.startswith(prefixes)]
 
 
 def snapshot_head(state: SnapshotName) -> bytes:
@@ -201,36 +200,3 @@ class SnapshotFile:
     def close(self) -> None:
         """Release the file."""
         self._file.close()
-
-
-class SnapshotReceiver:
-    """Writes a snapshot received from the leader; the file is renamed into place when complete."""
-
-    def __init__(
-        self, fs: FileSystem, directory: str, partition: int, index: int, term: int
-    ) -> None:
-        self.index = index
-        self.term = term
-        self.offset = 0
-        self.name = snapshot_name(partition, index, term)
-        self._fs = fs
-        self._directory = directory
-        self._file = fs.open(join(directory, self.name + ".new"), create=True)
-
-    def write(self, data: bytes) -> None:
-        """Append raw bytes of the leader's file."""
-        self._file.write_at(self.offset, data)
-        self.offset += len(data)
-
-    def finish(self) -> None:
-        """Sync the file, rename it and sync the directory; `read_snapshot` verifies the chunks."""
-        self._file.datasync()
-        self._file.close()
-        path = join(self._directory, self.name)
-        self._fs.rename(path + ".new", path)
-        self._fs.sync_directory(self._directory)
-
-    def abandon(self) -> None:
-        """Close the file and remove it."""
-        self._file.close()
-        self._fs.remove(join(self._directory, self.name + ".new"))

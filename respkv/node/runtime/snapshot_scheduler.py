@@ -123,6 +123,7 @@ class SnapshotScheduler:
         pass_bytes = max(least, LOG_PER_DATA_BYTE * data_bytes)
         room = 0 if is_cramped else limit // 4
         storage.waits_for_silent = wal.bytes_held() < min(kept, room)
+        room += room // 2  # a follower that returns needs time; writes are throttled at `limit / 2`
         storage.waits_for_lagging = wal.bytes_held() < min(LAGGING_FACTOR * pass_bytes, room)
         self._undigested_bytes += max(growth, 0)
         if self._undigested_bytes >= pass_bytes:

@@ -4,7 +4,7 @@ The leader reads its own durable snapshot file and continues to serve. The follo
 bytes, syncs them, and only then restarts its log at the snapshot (Raft paper, section 7).
 """
 
-from typing import Final, Protocol
+from typing import Final, Generic, Protocol, TypeVar
 
 CHUNK_BYTES: Final = 256 << 10
 RESEND_AFTER_TICKS: Final = 5
@@ -105,15 +105,19 @@ class SnapshotSource(Protocol):
         ...
 
 
-class SnapshotSender:
+Source = TypeVar("Source", bound=SnapshotSource)
+
+
+class SnapshotSender(Generic[Source]):
     """The leader's state of a snapshot transfer to one follower."""
 
-    def __init__(self, source: SnapshotSource, peer: int, configuration: bytes = b"") -> None:
+    def __init__(self, source: Source, peer: int, configuration: bytes = b"") -> None:
         self.source = source
         self.peer = peer
         self._configuration = configuration
         self.offset = 0
         self.is_held = False  # the next chunk is waiting for the rate limit
+        self.silent_ticks = 0  # since the follower has begun to count as silent
         self._ticks_waited = 0
 
     def chunk(self, sender: int, term: int) -> SnapshotChunk:

@@ -31,6 +31,7 @@ class Checkpointer:
         self.frees_space = False
         self._wants_digest = False
         self.rewritten_bytes = 0  # by the last one; see `KeyspaceCheckpoint.writing`
+        self.is_sending = False  # a snapshot, whose receiver will need the log after it
         self._replica = replica
         self._saved = saved
         self._storage = replica.runtime.storage
@@ -219,7 +220,11 @@ class Checkpointer:
         if self._is_urgent:
             waited_ms = self._replica.runtime.monotonic_ms() - self._requested_ms
             return bool(lagging) and waited_ms < FOLLOWER_WAIT_MS
-        return storage.waits_for_lagging if lagging else bool(behind) and storage.waits_for_silent
+        if lagging or self.is_sending:  # loading a large value makes a follower silent
+            return storage.waits_for_lagging
+        # A new leader's match is 0. A follower that is known to need a transfer gains nothing.
+        may_catch_up = any([not 0 < matches[peer] < raft.log.base_index for peer in behind])
+        return may_catch_up and storage.waits_for_silent
 
     def record(self, state: SnapshotName, configuration: bytes, then: Callable[[], None]) -> None:
         """Let the log begin after a saved state; call `then` once that is durable."""

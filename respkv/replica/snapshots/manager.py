@@ -1,21 +1,18 @@
 """Sends and installs a partition's snapshots, and owns the rest of its work on saved states."""
 
+import logging
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from respkv.consensus.configuration import decode_configuration
 from respkv.consensus.raft import LEADER
 from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
-from respkv.log.snapshot import (
-    SnapshotFile,
-    SnapshotName,
-    SnapshotReceiver,
-    read_snapshot,
-    remove_all,
-    snapshot_name,
-)
+from respkv.log.snapshot import SnapshotName, all_names, read_snapshot, snapshot_name
+from respkv.log.spares import is_disk_full
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
     RateLimiter,
@@ -28,9 +25,15 @@ from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.reclaimer import Reclaimer
 from respkv.replica.snapshots.saved_states import SavedStates, loading_state
-from respkv.steps import Work
+from respkv.replica.snapshots.transfer_files import IncomingSnapshot, OutgoingSnapshot
+from respkv.steps import Steps, Work
+
+logger = logging.getLogger("respkv")
 
 EXPORT_RETRY_MS: Final = 5_000
+RECEIVE_RETRY_MS: Final = 5_000  # after the disk was full
+SILENT_TICKS_MAX: Final = 100  # then a transfer gives up its file, and the log after it
+FREED_PER_STEP: Final = 1_000
 
 
 class SnapshotManager:
@@ -51,17 +54,16 @@ class SnapshotManager:
         self._waiting_peers: dict[int, None] = {}  # for a snapshot file
         self._is_exporting = False
         self._export_after_ms = 0
-        self._senders: dict[int, SnapshotSender] = {}
-        self._receiver: SnapshotReceiver | None = None
-        self._loading = Job(replica.runtime)  # of a keyspace that will replace the replica's
+        self._senders: dict[int, SnapshotSender[OutgoingSnapshot]] = {}
+        self._receiver: IncomingSnapshot | None = None
+        self._receive_after_ms = 0
+        self._loading = Job(replica.runtime)  # receives or opens a state to replace the replica's
 
     def close(self, then: Callable[[], None]) -> None:
         """Stop when the replica leaves this node; call `then` once nothing uses its files."""
         self.saved.is_closed = True
         for sender in self._senders.values():
             sender.source.close()
-        if self._receiver is not None:
-            self._receiver.abandon()
         self.checkpointer.tick()
         self._when_idle(then)
 
@@ -75,12 +77,17 @@ class SnapshotManager:
         then()
 
     def remove_all(self) -> None:
-        """Remove the files of a partition that has left this node."""
+        """Free the memory and the files of a partition that has left this node."""
         file_set = self.saved.file_set
-        self._replica.keyspace.backing.close()
+        self._replica.runtime.run_steps(_freeing(self._replica.keyspace))
         for manifest in file_set.manifests():
             file_set.remove_manifest(manifest)
-        remove_all(self._fs, self._directory, self.partition)
+        path = file_set.volume.path
+        for name in all_names(self._fs, self._directory, self.partition):
+            obsolete = f"{name}.{self._fs.random_salt():x}.new"  # the partition may come back
+            with suppress(FileNotFoundError):
+                self._fs.rename(path(name), path(obsolete))
+                file_set.obsolete.append(obsolete)
         self.reclaimer.delete_obsolete()
 
     def live_bytes(self) -> int:
@@ -110,10 +117,14 @@ class SnapshotManager:
     # --- sending -----------------------------------------------------------------------------
 
     def sending(self) -> tuple[int, int]:
-        """Return (acknowledged bytes, total bytes) of the snapshot transfers in flight."""
+        """Return (acknowledged bytes, total bytes) of the snapshot transfers in flight.
+
+        The total is an estimate while a snapshot is being exported.
+        """
         senders = self._senders.values()
         arrived = sum([sender.offset for sender in senders])
-        return arrived, sum([sender.source.size for sender in senders])
+        expected = len(self._waiting_peers) * self.live_bytes()
+        return arrived, expected + sum([sender.source.size for sender in senders])
 
     def tick(self) -> None:
         """Advance one tick: start any needed rebuild or transfer, and resend lost chunks."""
@@ -133,15 +144,26 @@ class SnapshotManager:
         self._waiting_peers.update(dict.fromkeys(replica.pop_snapshot_peers()))
         if self._waiting_peers:
             self._serve_waiting_peers()
+        if (
+            self._receiver is not None
+            and self._receiver.state.index <= replica.last_valid_index
+            and not self._loading.is_running
+        ):
+            self._abandon_receiver()
         for peer, sender in list(self._senders.items()):
+            sender.silent_ticks = sender.silent_ticks + 1 if peer in raft.silent_peers() else 0
             # Check the role, not `serving`: a new leader may need this follower before it can
             # serve.
-            if raft.role != LEADER or not raft.is_member(peer):
+            if (
+                raft.role != LEADER
+                or not raft.is_member(peer)
+                or sender.silent_ticks > SILENT_TICKS_MAX
+            ):
                 self._stop_sending(peer, False)
             elif sender.is_held:
                 self._send_next(sender)
             elif sender.tick():
-                self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
+                self._send(sender)
 
     def _serve_waiting_peers(self) -> None:
         """Start transfers. A snapshot file is written only once a follower that needs it responds."""
@@ -167,16 +189,25 @@ class SnapshotManager:
 
     def _start_sending(self, peer: int, state: SnapshotName) -> None:
         raft = self._replica.raft
-        source = SnapshotFile(self._fs, self._directory, state)
+        source = OutgoingSnapshot(self._replica.runtime, state)
         configuration = raft.configuration_at(source.index).encode()
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
         self.transfers += 1
-        self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
+        self.checkpointer.is_sending = True
+        self._send(sender)
 
     def _stop_sending(self, peer: int, ok: bool) -> None:
         sender = self._senders.pop(peer)
         sender.source.close()
+        self.checkpointer.is_sending = bool(self._senders)
+        if ok and sender.source.index < self._replica.raft.log.base_index:
+            logger.warning(
+                "a follower of partition %d needs another snapshot, because the log was truncated "
+                "during the transfer. If this repeats, raise log-bytes-max and snapshot-log-bytes, "
+                "and avoid SAVE meanwhile",
+                self.partition,
+            )
         self._replica.raft.snapshot_sent(peer, sender.source.index, ok)
         self._replica.log_writer.touch(self._replica)
 
@@ -191,12 +222,17 @@ class SnapshotManager:
         elif sender.acknowledged(ack):
             self._send_next(sender)
 
-    def _send_next(self, sender: SnapshotSender) -> None:
+    def _send_next(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:
         raft = self._replica.raft
         sender.is_held = sender.peer in raft.learners and not self.rate_limiter.try_acquire(
             CHUNK_BYTES
         )
         if not sender.is_held:
+            self._send(sender)
+
+    def _send(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:
+        raft = self._replica.raft
+        if raft.role == LEADER and sender.source.fetch(sender.offset, partial(self._send, sender)):
             self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
 
     # --- receiving ---------------------------------------------------------------------------
@@ -204,7 +240,11 @@ class SnapshotManager:
     def handle_chunk(self, chunk: SnapshotChunk) -> None:
         """Handle a chunk from the leader, and install the snapshot once it is complete."""
         replica = self._replica
-        if chunk.term != replica.raft.term or chunk.sender != replica.raft.leader_id:
+        if (
+            self.saved.is_closed
+            or chunk.term != replica.raft.term
+            or chunk.sender != replica.raft.leader_id
+        ):
             return
         if chunk.index <= replica.last_valid_index:
             self._acknowledge(chunk, chunk.size, done=True)
@@ -212,22 +252,46 @@ class SnapshotManager:
         is_saving_it = chunk.index <= replica.applied_index and self.checkpointer.job.is_running
         if self._loading.is_running or is_saving_it or chunk.index in self.saved.pinned:
             return  # the leader sends the chunk again later
+        if replica.runtime.monotonic_ms() >= self._receive_after_ms:
+            self._receive(chunk)
+
+    def _receive(self, chunk: SnapshotChunk) -> None:
         receiver = self._receiver
-        if receiver is None or (receiver.index, receiver.term) != (chunk.index, chunk.log_term):
-            if receiver is not None:
-                receiver.abandon()
-            receiver = self._receiver = SnapshotReceiver(
-                self._fs, self._directory, replica.partition, chunk.index, chunk.log_term
-            )
-        if chunk.offset == receiver.offset:
-            receiver.write(chunk.data)
-        if receiver.offset < chunk.size:
+        if receiver is None or not receiver.is_continued_by(chunk):
+            self._abandon_receiver()
+            state = SnapshotName(snapshot_name(self.partition, chunk.index, chunk.log_term))
+            receiver = self._receiver = IncomingSnapshot(self.saved.file_set, state, chunk)
+        if receiver.add(chunk):  # the replica may change meanwhile, so the chunk is checked again
+            again = partial(self.handle_chunk, chunk)
+            self._loading.start(self._storing(receiver), lambda: True, again)
+        elif receiver.offset < chunk.size:
             self._acknowledge(chunk, receiver.offset, done=False)
-            return
+        else:
+            self._install(receiver, chunk)
+
+    def _storing(self, receiver: IncomingSnapshot) -> Work[None]:
+        try:
+            yield from receiver.writing()
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
+            logger.error(
+                "not enough disk space to receive a snapshot of partition %d", self.partition
+            )
+            self._abandon_receiver()
+            self._receive_after_ms = self._replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
+
+    def _abandon_receiver(self) -> None:
+        if self._receiver is not None:
+            self._receiver.abandon()
+            self._receiver = None
+
+    def _install(self, receiver: IncomingSnapshot, chunk: SnapshotChunk) -> None:
+        replica, state = self._replica, receiver.state
         receiver.finish()
         self._receiver = None
-        state = SnapshotName(receiver.name)
         if self.saved.has_checkpoint(state):  # it has diverged, and would be opened instead
+            self._fs.sync_directory(self._directory)
             self.saved.file_set.remove_manifest(state.checkpoint)
             self._fs.sync_directory(self._directory)
         self.saved.snapshot_used_ms = replica.runtime.monotonic_ms()
@@ -238,6 +302,7 @@ class SnapshotManager:
     ) -> Work[None]:
         """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
+        yield partial(self._fs.sync_directory, self._directory)
         chunks = read_snapshot(self._fs, self._directory, state.name)
         keyspace = yield from load_state_incrementally(chunks, backing)
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
@@ -249,6 +314,7 @@ class SnapshotManager:
             )
         ):
             self._acknowledge(chunk, chunk.size, done=False)
+            yield from _freeing(keyspace)
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
@@ -264,3 +330,10 @@ class SnapshotManager:
         self._replica.peers.send(
             SnapshotAck(raft.node_id, chunk.sender, raft.term, chunk.index, offset, done)
         )
+
+
+def _freeing(keyspace: Keyspace) -> Steps[None]:
+    """Release a keyspace's files now, and return the steps that free its memory."""
+    empty = Keyspace(1)
+    empty.inherit_from(keyspace)
+    return (0 for _ in iter(partial(empty.free_some, FREED_PER_STEP), False))
