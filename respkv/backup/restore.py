@@ -7,8 +7,8 @@ target from one with other data, and lets the same command continue with the sam
 import gc
 import json
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
@@ -19,6 +19,7 @@ from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
 from respkv.backup.key_writer import Existing, KeyWriter
 from respkv.backup.progress import progress_bar
+from respkv.backup.scratch import Scratch
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -170,8 +171,9 @@ class Restore:
         try:
             with progress_bar("restoring", None, " keys") as bar:
                 for position in range(len(self._history.partitions)):
-                    self._restore_partition(position, writer, bar)
-                    gc.collect()  # only one partition is in memory at a time
+                    with closing(Scratch()) as scratch:
+                        self._restore_partition(position, scratch, writer, bar)
+                    gc.collect()  # only one partition's index is in memory at a time
         except BaseException:
             writer.abort()
             raise
@@ -202,9 +204,11 @@ class Restore:
                 "replaced by, or merged with, the restored ones."
             )
 
-    def _restore_partition(self, position: int, writer: KeyWriter, bar: Any) -> None:
+    def _restore_partition(
+        self, position: int, scratch: Scratch, writer: KeyWriter, bar: Any
+    ) -> None:
         partitions, options = self._history.partitions, self._options
-        keyspace = replay(self._history, partitions[position], self._cut)
+        keyspace = replay(self._history, partitions[position], self._cut, scratch)
         databases = self._databases_of(keyspace)
         if not (self.outcome.has_begun or options.is_dry_run):
             self._begin()
@@ -286,22 +290,22 @@ class Restore:
         outcome, matches = self.outcome, self._options.matches
         is_dry_run = self._options.is_dry_run
         shift_ms = offset_ms + outcome.shift_ms
-        items = database.iter_items()
-        while some := list(islice(items, PROGRESS_KEYS)):
-            for key, value, deadline_ms in some:
-                if matches is not None and not matches(key):
-                    continue
-                if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
-                    outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
-                elif has_only_expired_fields(value, self._now_ms - shift_ms):
-                    was_gone = has_only_expired_fields(value, self._cut.time_ms - offset_ms)
-                    outcome.expired += not was_gone
-                elif key != MARKER and key != half_built:
-                    outcome.keys += 1
-                    if not is_dry_run:
-                        unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
-                        writer.put(key, value, min(unix_ms, INT64_MAX), shift_ms)
-            progressed(len(some))
+        for count, (key, value, deadline_ms) in enumerate(database.iter_items(), 1):
+            if count % PROGRESS_KEYS == 0:
+                progressed(PROGRESS_KEYS)
+            if matches is not None and not matches(key):
+                continue
+            if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
+                outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
+            elif has_only_expired_fields(value, self._now_ms - shift_ms):
+                was_gone = has_only_expired_fields(value, self._cut.time_ms - offset_ms)
+                outcome.expired += not was_gone
+            elif key != MARKER and key != half_built:
+                outcome.keys += 1
+                if not is_dry_run:
+                    unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
+                    writer.put(key, value, min(unix_ms, INT64_MAX), shift_ms)
+        progressed(database.size() % PROGRESS_KEYS)
 
     def _note_state(self, keyspace: Keyspace) -> None:
         """Note what all partitions share. They adopt each change in turn, so the newest counts."""

@@ -8,14 +8,19 @@ from contextlib import ExitStack
 from typing import Final
 
 from respkv.backup.errors import BackupError
-from respkv.backup.history.directory import ReadOnlyFileSystem, holds_data, node_directories
+from respkv.backup.history.directory import (
+    ReadOnlyFileSystem,
+    SavedState,
+    holds_data,
+    node_directories,
+)
 from respkv.backup.history.survivors import history_of_directories
 from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
 from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked, FileSystem
-from respkv.log.salvage import describe_segment, plan_salvage, salvage, verify_snapshots
+from respkv.log.salvage import describe_segment, needed_states, plan_salvage, salvage
 from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_rolled_back
 from respkv.node.multiraft.cluster_file import is_member
@@ -145,7 +150,11 @@ def _repair(fs: FileSystem, path: str, accept_loss: bool, has_peers: bool) -> in
         print(_ROLLED_BACK)
         return None
     plan = plan_salvage(fs, path)
-    verify_snapshots(fs, path, plan)
+    for name in needed_states(fs, path, plan):
+        state = SavedState(path, name)
+        state.verify()
+        if state.loss is not None:
+            raise state.loss.damage
     loss = None if plan.intact is None else find_script(fs, path, plan.intact.partitions)
     if loss is not None:
         return _salvage_script(fs, path, loss, accept_loss)
@@ -168,10 +177,11 @@ def _restore_advice(path: str) -> str:
     """Advise `restore --from-dir` only if it can read something. The directory must be unlocked."""
     try:
         with ExitStack() as resources:
-            history_of_directories([path], True, resources)
+            history = history_of_directories([path], True, resources)
     except BackupError:
         return _NOTHING_READABLE
-    return _RESTORE.format(path=shlex.quote(path))
+    warnings = [f"The restore will report: {warning}" for warning in history.warnings]
+    return "\n".join([_RESTORE.format(path=shlex.quote(path)), *warnings])
 
 
 def _salvage_script(fs: FileSystem, path: str, loss: ScriptLoss, accept_loss: bool) -> int:

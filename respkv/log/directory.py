@@ -1,13 +1,15 @@
 """The data directory's identity file, and cleanup of unfinished files."""
 
+from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.segment import segment_names
-from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
 
+STATE_PREFIXES: Final = (SNAPSHOT_PREFIX, CHECKPOINT_PREFIX)
 _FORMAT: Final = b"respkv log format "
 _VERSION: Final = b"1"
 CHECKPOINTS_VERSION: Final = b"2"  # the log may begin after a checkpoint that has no snapshot file
@@ -23,8 +25,12 @@ def has_identity(fs: FileSystem, directory: str) -> bool:
         LogDamaged: the identity file is corrupt.
         UnknownFormat: a newer version wrote it.
     """
+    return bool(_read_version(fs, directory))
+
+
+def _read_version(fs: FileSystem, directory: str) -> bytes:
     if _IDENTITY not in fs.names(directory):
-        return False
+        return b""
     path = join(directory, _IDENTITY)
     file = fs.open(path)
     found = file.read_at(0, _BYTES_MAX)
@@ -34,7 +40,7 @@ def has_identity(fs: FileSystem, directory: str) -> bool:
         raise LogDamaged(path, 0, f"invalid contents {found[:64]!r}")
     if version not in (_VERSION, CHECKPOINTS_VERSION):
         raise UnknownFormat(path, found.decode(errors="replace").strip())
-    return True
+    return version
 
 
 def _identity(version: bytes) -> bytes:
@@ -43,9 +49,21 @@ def _identity(version: bytes) -> bytes:
     return b"%b %08x\n" % (line, crc32(line))
 
 
-def write_identity(fs: FileSystem, directory: str, version: bytes = _VERSION) -> None:
-    """Write the identity file; from now on, missing segments mean that the log was lost."""
-    replace_file(fs, directory, _IDENTITY, _identity(version))
+def write_identity(fs: FileSystem, directory: str, version: bytes = b"") -> None:
+    """Write the identity file; from now on, missing segments mean that the log was lost.
+
+    By default the format stays. If the file is lost, the format is the oldest that fits the others.
+    """
+    replace_file(fs, directory, _IDENTITY, _identity(version or _version_of(fs, directory)))
+
+
+def _version_of(fs: FileSystem, directory: str) -> bytes:
+    with suppress(LogDamaged):
+        if version := _read_version(fs, directory):
+            return version
+    names = {name for name in fs.names(directory) if not name.endswith(_UNFINISHED_SUFFIX)}
+    has_snapshots = {name.replace(CHECKPOINT_PREFIX, SNAPSHOT_PREFIX) for name in names} <= names
+    return _VERSION if has_snapshots else CHECKPOINTS_VERSION
 
 
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
@@ -56,9 +74,7 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
     """
     names = fs.names(directory)
     has_snapshots = any(
-        name.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
-        and not name.endswith(_UNFINISHED_SUFFIX)
-        for name in names
+        name.startswith(STATE_PREFIXES) and not name.endswith(_UNFINISHED_SUFFIX) for name in names
     )
     if identity or has_snapshots:
         names = segment_names(fs, directory)
@@ -71,6 +87,20 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
             )
             raise LogDamaged(directory, 0, why, advice)
         raise LogDamaged(directory, 0, why)
+
+
+def state_file(fs: FileSystem, directory: str, state: SnapshotName) -> str:
+    """Return the file from which a server opens the state that its log begins after.
+
+    Raises:
+        LogDamaged: there is none.
+    """
+    names = fs.names(directory)
+    for name in (state.checkpoint, state.name):
+        if name in names:
+            return name
+    why = f"the log starts after {state.checkpoint} or {state.name}, which is missing"
+    raise LogDamaged(directory, 0, why)
 
 
 def remove_unfinished(fs: FileSystem, directory: str) -> None:

@@ -36,14 +36,6 @@ CHECKPOINT_BODY: Final = struct.Struct("<BIQQQQQ")  # ..., term, vote, snapshot 
 DROPPED_BODY: Final = struct.Struct("<BI")  # type, partition
 CONFIGURATION_HEAD: Final = struct.Struct("<BIQI")  # type, partition, index, size
 _ENTRY_HEAD_BYTES: Final[int] = ENTRY_HEAD.size
-_unpack_entry_span: Final = struct.Struct("<xI8xQ8xB2xI").unpack_from  # part of `ENTRY_HEAD`
-_FIXED_BYTES: Final = {
-    HARD_STATE: HARD_STATE_BODY.size,
-    SNAPSHOT: SNAPSHOT_BODY.size,
-    RESTART: SNAPSHOT_BODY.size,
-    CHECKPOINT: CHECKPOINT_BODY.size,
-    DROPPED: DROPPED_BODY.size,
-}
 
 
 class HardState:
@@ -254,30 +246,6 @@ def entries_of(data: bytes, partition: int) -> list[Entry]:
                 entries.pop()
             entries.append(record.entry)
     return entries
-
-
-def entry_spans(data: bytes) -> list[tuple[int, int, int, int, int]]:
-    """Return partition, index, kind, start and end of each entry record in a verified batch.
-
-    Raises:
-        ValueError: a record's type is unknown to this version.
-    """
-    spans: list[tuple[int, int, int, int, int]] = []
-    at = 0
-    while at < len(data):
-        start, kind = at, data[at]
-        if kind == ENTRY:
-            head: tuple[int, int, int, int] = _unpack_entry_span(data, at)
-            partition, index, entry_kind, size = head
-            at += _ENTRY_HEAD_BYTES + size
-            spans.append((partition, index, entry_kind, start, at))
-        elif kind == CONFIGURATION:
-            at += CONFIGURATION_HEAD.size + CONFIGURATION_HEAD.unpack_from(data, at)[3]
-        elif kind in _FIXED_BYTES:
-            at += _FIXED_BYTES[kind]
-        else:
-            raise ValueError(f"record type {kind} is not known: written by a newer version?")
-    return spans
 
 
 def _unpack_records(data: bytes, entries_only_of: int) -> list[Record]:

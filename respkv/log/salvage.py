@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from respkv.entry import NOOP
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
-from respkv.log.directory import has_identity, refuse_missing_log, write_identity
+from respkv.log.directory import has_identity, refuse_missing_log, state_file, write_identity
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition, replay
 from respkv.log.records import (
@@ -33,7 +33,7 @@ from respkv.log.segment import (
     segment_names,
     segment_number,
 )
-from respkv.log.snapshot import read_snapshot, snapshot_name, snapshots
+from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name, snapshots
 
 
 def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]:
@@ -138,24 +138,19 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
     return plan
 
 
-def verify_snapshots(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
-    """Read each snapshot that a server would load once the plan is carried out.
+def needed_states(fs: FileSystem, directory: str, plan: SalvagePlan) -> list[str]:
+    """Return the checkpoints and snapshots that a server would open once the plan is carried out.
 
     Raises:
-        LogDamaged: one is missing or corrupt, which no repair of the log can make up for.
+        LogDamaged: one is missing, which no repair of the log can make up for.
     """
     needed = {
         number: (found.snapshot_index, found.snapshot_term)
         for number, found in plan.partitions.items()
     }
     needed.update({mark.partition: (mark.index, mark.term) for mark in plan.marks})
-    for number, (index, term) in needed.items():
-        if index:
-            name = snapshot_name(number, index, term)
-            if name not in fs.names(directory):
-                raise LogDamaged(directory, 0, f"the log starts after {name}, which is missing")
-            for _ in read_snapshot(fs, directory, name):
-                pass
+    states = [SnapshotName(snapshot_name(number, *last)) for number, last in needed.items()]
+    return [state_file(fs, directory, state) for state in states if state.index]
 
 
 def _runs(names: list[str]) -> list[list[str]]:
@@ -219,7 +214,8 @@ def _mark(
 
     None means that the log needs a snapshot that does not exist.
     """
-    names = snapshots(fs, directory, number)
+    names = [*snapshots(fs, directory, number), *checkpoints(fs, directory, number)]
+    names.sort(key=lambda name: name.index)
     has_own = any(name.index == found.snapshot_index for name in names)
     if not found.lacks_entries and (has_own or not found.snapshot_index):
         return SnapshotMark(number, 0, 0, False)

@@ -10,7 +10,7 @@ from typing import Final
 from respkv.log.files import FileSystem, join
 
 IN_SERVER: Final = "running-script"
-IN_SNAPSHOT: Final = "running-script-in-snapshot"  # for the process that builds snapshots
+IN_SNAPSHOT: Final = "running-script-in-snapshot"  # written only by releases up to 0.3.0
 
 SOURCE_BYTES: Final = 160
 _FILE_BYTES: Final = 4096

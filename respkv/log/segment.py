@@ -2,10 +2,8 @@
 
 import struct
 from collections.abc import Iterator
-from contextlib import closing
 from typing import Final
 
-from respkv.log.batch_reader import BatchReader, SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem, join
 from respkv.log.records import (
@@ -163,37 +161,3 @@ def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
             if batch is not None:
                 yield batch
         at = data.find(needle, at + 1)
-
-
-def closed_batches(
-    fs: FileSystem, directory: str, names: list[str]
-) -> Iterator[tuple[SegmentFile, Batch]]:
-    """Yield the batches of closed, fully synced segments, holding one in memory at a time.
-
-    A segment ends where the next one begins. After a failed sync, the page cache may still hold
-    further batches, which recovery did not find on the disk.
-
-    Raises:
-        LogDamaged: a batch is missing from a segment other than the last.
-    """
-    headers = [_read_header(fs, directory, name) for name in names]
-    for position, header in enumerate(headers):
-        end_lsn = headers[position + 1].first_lsn if position + 1 < len(headers) else -1
-        segment = SegmentFile(fs, join(directory, names[position]), header.salt)
-        lsn, offset = header.first_lsn, FIRST_BATCH_AT
-        with closing(BatchReader(segment)) as reader:
-            while lsn != end_lsn and (batch := reader.batch_at(offset)) and batch.lsn == lsn:
-                yield segment, batch
-                lsn, offset = lsn + 1, batch.end
-        if end_lsn not in (lsn, -1):
-            problem = f"batch {lsn} of a closed segment is missing or corrupt"
-            raise LogDamaged(segment.path, offset, problem)
-
-
-def _read_header(fs: FileSystem, directory: str, name: str) -> SegmentHeader:
-    path = join(directory, name)
-    with closing(fs.open(path)) as file:
-        header = unpack_segment_header(file.read_at(0, SEGMENT_HEADER.size))
-    if header is None or header.number != segment_number(name):
-        raise LogDamaged(path, 0, "the segment header is corrupt")
-    return header

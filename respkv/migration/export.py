@@ -4,7 +4,7 @@ import gc
 import os
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
@@ -17,6 +17,7 @@ from respkv.backup.history.source import History
 from respkv.backup.history.stored import StoredHistories
 from respkv.backup.progress import progress_bar
 from respkv.backup.restore import UNFINISHED_IMPORT
+from respkv.backup.scratch import Scratch, scratch_directory
 from respkv.backup.store import open_store
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
@@ -37,7 +38,8 @@ class Exported:
 
 def current_history(seed: Target, timeout: float, resources: ExitStack) -> tuple[History, Cut]:
     """Copy a running deployment into a temporary backup, which lasts until `resources` closes."""
-    store = open_store(resources.enter_context(tempfile.TemporaryDirectory(prefix="respkv-")))
+    directory = tempfile.TemporaryDirectory(prefix="respkv-", dir=scratch_directory())
+    store = open_store(resources.enter_context(directory))
     create_backup(store, seed, timeout, is_temporary=True)
     history, cut = StoredHistories(store, read_catalog(store), resources).latest(False)
     history.origin, history.warnings = f"{seed.host}:{seed.port}", []
@@ -45,7 +47,7 @@ def current_history(seed: Target, timeout: float, resources: ExitStack) -> tuple
 
 
 def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | None) -> Exported:
-    """Write the state at a cut, with one partition in memory at a time.
+    """Write the state at a cut, one partition at a time.
 
     Raises:
         ToolError: the history cannot be replayed, or the data needs a dialect.
@@ -53,12 +55,14 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
     writer, is_importing = RdbWriter(file, dialect), False
     with progress_bar("exporting", None, " keys") as bar:
         for partition in history.partitions:
-            keyspace, offset_ms = replay(history, partition, cut), partition.log_range.offset_ms
-            is_importing |= keyspace.imports.is_open()
-            writer.add_libraries(keyspace)
+            offset_ms = partition.log_range.offset_ms
             try:
-                for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
-                    bar.update(count)
+                with closing(Scratch()) as scratch:
+                    keyspace = replay(history, partition, cut, scratch)
+                    is_importing |= keyspace.imports.is_open()
+                    writer.add_libraries(keyspace)
+                    for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
+                        bar.update(count)
             except NeedsDialect as error:
                 raise MigrationError(
                     f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "

@@ -35,7 +35,7 @@ class Store:
         """Return an empty table."""
         return Table(self.records, self.seed, columns)
 
-    def opening(self, name: str) -> Steps[dict[int, Table]]:
+    def opening(self, name: str, checks_sizes: bool = True) -> Steps[dict[int, Table]]:
         """Load a checkpoint into this new store, and return its tables.
 
         They can be read by position. Everything else needs `indexing` first.
@@ -51,7 +51,8 @@ class Store:
         self._has_other_hash = manifest.hash_probe != hash_probe(self.seed)
         self.use_files(manifest.indexes, manifest.attachments)
         for file, (slot, size) in manifest.records.items():
-            self._check_size(file, size)
+            if checks_sizes:
+                self.check_size(file, size)
             self.file_set.hold([file])
             self.records.add_file(RecordFile(self.file_set, slot, file, size))
         tables = {}
@@ -96,7 +97,8 @@ class Store:
         for file in list(self.records.files.values()):
             self.records.retire(file)
 
-    def _check_size(self, name: str, size: int) -> None:
+    def check_size(self, name: str, size: int) -> None:
+        """Raise `LogDamaged` if a record file is missing, or shorter than `size`."""
         try:
             found = self.volume.file(name).size()
         except FileNotFoundError:

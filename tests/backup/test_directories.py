@@ -2,19 +2,24 @@
 
 import json
 import shutil
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
 import redis
 
+from respkv.backup.times import now_ms
+from respkv.keyspace.cache.value_records import ATTACHED_BYTES
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (
     checksums,
+    create,
     fail,
     logged_writes,
     quiet_moment,
     refused_restore,
     restore_into,
+    wait_past,
 )
 from tests.backup.workload import write_sample
 from tests.harness.local_cluster import LocalCluster
@@ -27,7 +32,12 @@ pytestmark = pytest.mark.system
 def copy_of(server, destination):
     """Copy the directory of a server, which may be running but must be idle."""
     ignored = shutil.ignore_patterns("spare-*", "*.new")
-    return shutil.copytree(server.directory, destination, ignore=ignored)
+    return shutil.copytree(server.directory, destination, ignore=ignored, copy_function=_copy)
+
+
+def _copy(source, destination):
+    with suppress(FileNotFoundError):  # obsolete files are deleted in the background
+        shutil.copy2(source, destination)
 
 
 def is_replicated_everywhere(nodes):
@@ -126,31 +136,68 @@ def test_paths_that_are_no_stopped_node_are_refused(source, target, tmp_path):
     assert "does not exist" in refused_restore(target, "--from-dir", tmp_path / "absent")
 
 
-def test_the_file_that_save_writes_is_restored(source, target, tmp_path):
+def test_a_saved_state_is_restored_without_a_log(source, target, tmp_path, url):
     write_sample(source)
     source.call("SAVE")
-    file = shutil.copy(max(source.servers[0].directory.glob("snapshot-*")), tmp_path)
-    assert "only snapshots" in restore_into(target, "--from-dir", file)["warnings"][0]
-    assert target.state() == source.state()
+    create(url, source)  # the node exports a snapshot
+    copy = copy_of(source.servers[0], tmp_path / "copy")
+    for file in shutil.copy(max(copy.glob("snapshot-*")), tmp_path), max(copy.glob("checkpoint-*")):
+        target.clear()
+        assert "only snapshots" in restore_into(target, "--from-dir", file)["warnings"][0]
+        assert target.state() == source.state()
 
 
 def test_a_copy_that_lacks_its_snapshot_gives_at_most_an_earlier_one(source, target, tmp_path):
     server = source.servers[0]
     source.run("SET early value")
     source.call("SAVE")
+    create(tmp_path / "backup", source)
     earlier = shutil.copy(max(server.directory.glob("snapshot-*")), tmp_path)
     source.run("SET middle value")
     source.call("SAVE")
     source.run("SET late value")
     copy = copy_of(server, tmp_path / "copy")
-    for snapshot in copy.glob("snapshot-*"):
-        snapshot.unlink()
+    for manifest in copy.glob("checkpoint-*"):
+        manifest.unlink()
     error = refused_restore(target, "--from-dir", copy, "--accept-loss")
     assert "which is missing; no data can be read" in error
     shutil.copy(earlier, copy)
     assert "add --accept-loss" in refused_restore(target, "--from-dir", copy)
     restore_into(target, "--from-dir", copy, "--accept-loss")
     assert target.all_keys() == {(0, b"early")}
+
+
+@pytest.mark.parametrize("files", ["records-*", "value-*"])
+def test_a_damaged_value_loses_only_its_key(source, target, tmp_path, files):
+    write_sample(source)
+    source.run(("SET", "victim", b"flipped" + bytes(ATTACHED_BYTES * (files == "value-*"))))
+    source.call("SAVE")
+    source.run("SET late value")
+    copy = copy_of(source.servers[0], tmp_path / "copy")
+    for file in copy.glob(files):
+        file.write_bytes(file.read_bytes().replace(b"flipped", b"flopped"))
+    assert files[:-1] in refused_restore(target, "--from-dir", copy)
+    (warning,) = restore_into(target, "--from-dir", copy, "--accept-loss")["warnings"]
+    assert "Lost 1 key: 'victim'" in warning
+    source.run("DEL victim")
+    assert target.state() == source.state()
+
+
+def test_a_manifest_that_a_power_loss_brought_back_is_no_damage(source, target, tmp_path):
+    source.run(("SET", "key", bytes(ATTACHED_BYTES + 1)))
+    source.call("SAVE")
+    source.run("SET key small")
+    earlier = copy_of(source.servers[0], tmp_path / "earlier")
+    segment = max(source.servers[0].directory.glob("wal-*"))
+    (tmp_path / segment.name).hardlink_to(segment)  # it grows until it is recycled
+    source.call("SAVE")
+    copy = copy_of(source.servers[0], tmp_path / "copy")
+    for file in copy.glob("value-*"):
+        file.unlink()
+    for file in (*earlier.glob("checkpoint-*"), tmp_path / segment.name):
+        shutil.copy(file, copy)
+    assert restore_into(target, "--from-dir", copy)["warnings"] == []
+    assert target.state() == source.state()
 
 
 def test_a_damaged_log_needs_accept_loss(source, target, tmp_path):
@@ -184,6 +231,17 @@ def test_a_flushall_is_undone_from_the_log(source, target, tmp_path, commands):
     assert target.all_keys() == {(0, b"old"), (0, b"a")}
     target.clear()
     restore_into(target, *copy, "--at", moment)
+    assert target.all_keys() == {(0, b"old")}
+
+
+def test_a_flushall_can_be_undone_after_compaction_has_given_up_its_files(source, target, tmp_path):
+    source.run(("SET", "old", bytes(1 << 20)))
+    source.call("SAVE")
+    source.call("FLUSHALL")
+    wait_past(now_ms() + 2_500)  # otherwise an idle server would have deleted them by now
+    copy = "--from-dir", copy_of(source.servers[0], tmp_path / "copy")
+    (flush,) = logged_writes(*copy, "--command", "flushall")
+    restore_into(target, *copy, "--before", flush["id"])
     assert target.all_keys() == {(0, b"old")}
 
 

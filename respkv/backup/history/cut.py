@@ -6,10 +6,11 @@ from respkv.backup.errors import BackupError, OutOfRange
 from respkv.backup.history.flushes import FAN_OUT_MS, entries_of_flush
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import FLUSHES, Write, WriteId, entry_before, writes_in
+from respkv.backup.scratch import Scratch
 from respkv.backup.times import format_time
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import load_state
+from respkv.log.damage import LogDamaged
 from respkv.replica.apply.replay import apply_entry
 from respkv.steps import FREED_AT_ONCE
 
@@ -129,18 +130,18 @@ def exactness(history: History, cut: Cut) -> str:
     )
 
 
-def replay(history: History, partition: PartitionHistory, cut: Cut) -> Keyspace:
-    """Return a partition's state at a cut.
+def replay(history: History, partition: PartitionHistory, cut: Cut, scratch: Scratch) -> Keyspace:
+    """Return a partition's state at a cut, which is usable until `scratch` is closed.
 
     Raises:
-        BackupError: a newer release wrote the snapshot or the entries.
+        BackupError: a newer release wrote the snapshot or the entries, or `scratch` has failed.
     """
     before = cut.before.get(partition.number)
     last_ms = cut.time_ms - partition.log_range.offset_ms
     try:
-        keyspace = Keyspace(history.databases)
+        keyspace = Keyspace(history.databases, scratch.backing)
         if partition.log_range.base.entry:
-            keyspace = load_state(partition.read_chunks())
+            keyspace = scratch.fill(partition.loading(scratch.backing))
         for entry in partition.entries():
             if before is None and entry.time_ms > last_ms and not cut.has_every_write:
                 break
@@ -150,6 +151,11 @@ def replay(history: History, partition: PartitionHistory, cut: Cut) -> Keyspace:
             apply_entry(keyspace, entry)
             while keyspace.free_some(FREED_AT_ONCE):
                 pass
+            scratch.maintain(keyspace)
+    except LogDamaged as damage:
+        raise BackupError(
+            f"{damage.description}, although it was just verified: try again"
+        ) from None
     except InvariantViolation as violation:
         raise BackupError(
             f"partition {partition.number} of {history.origin} cannot be replayed: {violation}. "

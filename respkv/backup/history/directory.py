@@ -1,22 +1,27 @@
 """Finds what one data directory holds of each partition, without changing it.
 
 Unlike recovery, this never gives up: a directory may be damaged, a copy of a running node, or only a
-snapshot file. Each unbroken run of batches is a candidate log, and so is each snapshot by itself.
+snapshot file. Each unbroken run of batches is a candidate log, and so is each saved state alone.
 """
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 
 from respkv.backup.errors import BackupError
+from respkv.backup.history.checkpoint import CheckpointReader, Loss
+from respkv.backup.log_range import LogRange
 from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.topology import METADATA
 from respkv.entry import Entry
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
-from respkv.log.directory import has_identity, refuse_missing_log
+from respkv.log.directory import STATE_PREFIXES, has_identity, refuse_missing_log, state_file
 from respkv.log.entry_index import EntryIndex
 from respkv.log.files import join
 from respkv.log.filesystem import RealFile, RealFileSystem
@@ -30,8 +35,9 @@ from respkv.log.records import (
 )
 from respkv.log.recovery import recover
 from respkv.log.segment import read_damaged_segment, segment_names
-from respkv.log.snapshot import SNAPSHOT_PREFIX, SnapshotName, read_snapshot, snapshot_name
+from respkv.log.snapshot import SnapshotName, read_snapshot, snapshot_name
 from respkv.node.multiraft import cluster_file
+from respkv.steps import Steps
 from respkv.system import system
 
 
@@ -48,34 +54,82 @@ class ReadOnlyFileSystem(RealFileSystem):
             return file.read()
 
 
+class SavedState:
+    """A snapshot file or a checkpoint. Its methods raise `LogDamaged` if no key can be read."""
+
+    def __init__(self, directory: str, file: str) -> None:
+        self.name = SnapshotName(file)
+        self._fs = ReadOnlyFileSystem()
+        self._directory = directory
+        self._first_chunks: list[bytes] = []
+        self.checkpoint: CheckpointReader | None = None
+        if file == self.name.checkpoint:
+            self.checkpoint = CheckpointReader(self._fs, directory, self.name)
+
+    @property
+    def loss(self) -> Loss | None:
+        """The keys that `verify` could not read."""
+        return self.checkpoint.loss if self.checkpoint else None
+
+    def verify(self) -> LogRange:
+        """Read all data once, and return a new range that begins with this state."""
+        if not self._first_chunks:
+            chunks = self.checkpoint.verify() if self.checkpoint else self._snapshot_chunks()
+            self._first_chunks = [chunk for at, chunk in enumerate(chunks) if at < 2]
+        log_range = LogRange()
+        for number, chunk in enumerate(self._first_chunks):
+            log_range.add_snapshot_chunk(self.name.index, self.name.term, chunk, number)
+        return log_range
+
+    def loading(self, backing: Backing) -> Steps[Keyspace]:
+        """Copy the verified state to a new backing."""
+        if self.checkpoint:
+            return self.checkpoint.loading(backing)
+        return load_state_incrementally(self._snapshot_chunks(), backing)
+
+    def _snapshot_chunks(self) -> Iterable[bytes]:
+        return read_snapshot(self._fs, self._directory, self.name.name)
+
+
 @dataclass
 class Candidate:
-    """A state of a partition that a directory can produce: a snapshot, or none, and later entries."""
+    """What a directory can produce of a partition: a saved state, or none, and later entries."""
 
     directory: "DataDirectory"
     partition: int
-    snapshot: SnapshotName | None
+    state: SavedState | None
     log: EntryIndex | None
     last: tuple[int, int]  # term and index
 
     @property
     def base_index(self) -> int:
-        """The index of the snapshot; 0 without one."""
-        return self.snapshot.index if self.snapshot else 0
+        """The index of the saved state; 0 without one."""
+        return self.state.name.index if self.state else 0
 
-    def chunks(self) -> Iterator[bytes]:
-        """Yield the chunks of the snapshot."""
-        if self.snapshot is not None:
-            yield from read_snapshot(self.directory.fs, self.directory.path, self.snapshot.name)
+    @property
+    def loss(self) -> Loss | None:
+        """The keys that the verified state lacks."""
+        return self.state.loss if self.state else None
+
+    def loading(self, backing: Backing) -> Steps[Keyspace]:
+        """Copy the saved state to a new backing."""
+        assert self.state is not None
+        return self.state.loading(backing)
+
+    def note_damage(self, damage: LogDamaged) -> None:
+        """Blame the directory, unless this is a checkpoint that a server would have deleted."""
+        directory, state = self.directory, self.state
+        if not (state and state.checkpoint and directory.is_obsolete(state.name)):
+            directory.damage = directory.damage or describe_damage(damage)
 
     def entries(self) -> Iterator[Entry]:
-        """Yield the entries after the snapshot."""
+        """Yield the entries after the saved state."""
         if self.log is not None:
             yield from self.log.read_all(self.base_index + 1, self.log.last_index)
 
 
 class DataDirectory:
-    """The directory of a stopped node, or one snapshot file. It is locked until `resources` closes.
+    """The directory of a stopped node, or one saved state. It is locked until `resources` closes.
 
     Raises:
         BackupError: the path is neither, or a server is running there.
@@ -89,6 +143,7 @@ class DataDirectory:
         self.initial_cluster: InitialCluster | None = None
         self.damage = ""  # why a server would refuse to start on it
         self.has_log = False
+        self._needed: set[str] = set()  # the states after which the log begins
         self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
         if os.path.isdir(path):
             self._lock(resources)
@@ -98,12 +153,12 @@ class DataDirectory:
             self.path, names = os.path.dirname(path) or ".", [os.path.basename(path)]
         else:
             raise BackupError(f"{path} does not exist; give a node's data directory (its --dir)")
-        self._snapshots: list[SnapshotName] = []
-        for name in names:
-            if name.startswith(SNAPSHOT_PREFIX):
+        self._states: list[SavedState] = []
+        for name in sorted(names):
+            if name.startswith(STATE_PREFIXES):
                 with suppress(ValueError):  # an unfinished file, or a foreign one
-                    self._snapshots.append(SnapshotName(name))
-        if not (self.has_log or self._snapshots):
+                    self._states.append(SavedState(self.path, name))
+        if not (self.has_log or self._states):
             raise BackupError(
                 f"{path} holds no WAL and no snapshot of respkv; give a node's data directory "
                 "(its --dir). For a backup, omit --from-dir"
@@ -131,26 +186,30 @@ class DataDirectory:
                 refuse_missing_log(fs, path, identity=True)
             for number, found in recover(fs, path).partitions.items():
                 name = snapshot_name(number, found.snapshot_index, found.snapshot_term)
-                if found.snapshot_index and name not in names:
-                    raise LogDamaged(path, 0, f"its log starts after {name}, which is missing")
+                self._needed.add(name)
+                if found.snapshot_index:
+                    state_file(fs, path, SnapshotName(name))
         except LogDamaged as damage:
             self.damage = describe_damage(damage)
 
+    def is_obsolete(self, state: SnapshotName) -> bool:
+        """Return whether the log is intact, and does not begin after this state."""
+        return self.has_log and not self.damage and state.name not in self._needed
+
     def candidates(self) -> Iterator[Candidate]:
-        """Yield every state that the snapshots and the logs can produce, not yet verified."""
-        for snapshot in self._snapshots:
-            if snapshot.partition != METADATA:
-                last = snapshot.term, snapshot.index
-                yield Candidate(self, snapshot.partition, snapshot, None, last)
+        """Yield all that the saved states and the logs can produce, not yet verified."""
+        for state in self._states:
+            if (name := state.name).partition != METADATA:
+                yield Candidate(self, name.partition, state, None, (name.term, name.index))
         for log in self._logs() if self.has_log else ():
             if log.partition == METADATA or log.last_index == log.base_index:
                 continue
             last = _term_at(log, log.last_index), log.last_index
             if log.base_index == 0:
                 yield Candidate(self, log.partition, None, log, last)
-            for snapshot in self._snapshots:
-                if snapshot.partition == log.partition and _continues(log, snapshot):
-                    yield Candidate(self, log.partition, snapshot, log, last)
+            for state in self._states:
+                if state.name.partition == log.partition and _continues(log, state.name):
+                    yield Candidate(self, log.partition, state, log, last)
 
     def _logs(self) -> Iterator[EntryIndex]:
         """Yield the log of each partition in each unbroken run of batches."""
@@ -179,9 +238,9 @@ def node_directories(path: str) -> list[str]:
 
 
 def holds_data(directory: str) -> bool:
-    """Return whether a directory has a WAL segment or a snapshot."""
+    """Return whether a directory has a WAL segment, a snapshot or a checkpoint."""
     fs = ReadOnlyFileSystem()
-    has_snapshot = any([name.startswith(SNAPSHOT_PREFIX) for name in fs.names(directory)])
+    has_snapshot = any([name.startswith(STATE_PREFIXES) for name in fs.names(directory)])
     return has_snapshot or bool(segment_names(fs, directory))
 
 

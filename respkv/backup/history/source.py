@@ -5,15 +5,18 @@ from dataclasses import dataclass, field
 
 from respkv.backup.log_range import LogRange
 from respkv.entry import Entry
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.steps import Steps
 
 
 @dataclass
 class PartitionHistory:
-    """One partition's snapshot and the entries after it. Each call reads them from the start."""
+    """One partition's base state and the entries after it. Each call reads them from the start."""
 
     number: int
     log_range: LogRange
-    read_chunks: Callable[[], Iterator[bytes]]  # of the snapshot
+    loading: Callable[[Backing], Steps[Keyspace]]  # only if the base is not the empty state
     read_entries: Callable[[], Iterator[Entry]]
 
     def entries(self) -> Iterator[Entry]:

@@ -10,6 +10,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 from functools import partial
+from itertools import chain
 
 from respkv.backup.catalog import Catalog, ContinuityCheck, check_snapshots, read_log
 from respkv.backup.errors import BackupError, Damaged, OutOfRange
@@ -27,18 +28,23 @@ from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import WriteId
 from respkv.backup.objects import NewerFormat, read_object, read_objects
 from respkv.backup.progress import progress_bar
+from respkv.backup.scratch import scratch_directory
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time
 from respkv.entry import Entry
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.entry_block import unpack_block
 from respkv.semantics import SEMANTICS
+from respkv.steps import Steps
 
 
 class Spool:
     """Entry blocks in an anonymous temporary file, indexed by partition."""
 
     def __init__(self, partitions: int) -> None:
-        self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - see `close`
+        self._file = tempfile.TemporaryFile(buffering=0, dir=scratch_directory())  # noqa: SIM115
         self._size = 0
         self._extents = [array("Q") for _ in range(partitions)]  # offset, size, offset, ...
 
@@ -50,7 +56,7 @@ class Spool:
                 rest = rest[self._file.write(rest) :]
         except OSError as error:
             raise BackupError(
-                f"cannot write the log to a temporary file in {tempfile.gettempdir()}: "
+                f"cannot write the log to a temporary file in {scratch_directory()}: "
                 f"{error.strerror}; set TMPDIR to a directory with more space"
             ) from None
         self._extents[partition].extend((self._size, len(block)))
@@ -213,12 +219,12 @@ class StoredHistories:
         return "restore this object from a copy of the backup"
 
     def _history(self, head: Head, spool: Spool, skew_ms: int) -> History:
-        def chunks(partition: int) -> Iterator[bytes]:
-            for records in read_objects(self._store, head.snapshot_names(partition)):
-                yield from records
+        def loading(partition: int, backing: Backing) -> Steps[Keyspace]:
+            objects = read_objects(self._store, head.snapshot_names(partition))
+            return load_state_incrementally(chain.from_iterable(objects), backing)
 
         partitions = [
-            PartitionHistory(at, log_range, partial(chunks, at), partial(spool.entries, at))
+            PartitionHistory(at, log_range, partial(loading, at), partial(spool.entries, at))
             for at, log_range in enumerate(head.ranges)
         ]
         return History(

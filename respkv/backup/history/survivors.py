@@ -58,6 +58,8 @@ def history_of_directories(paths: list[str], accepts_loss: bool, resources: Exit
     damage = [directory.damage for directory in directories if directory.damage]
     if not chosen:
         raise BackupError(f"{'; '.join([*damage, 'no data can be read'])}: restore a backup")
+    losses = [each.loss for each, _ in chosen if each.loss]
+    damage = list(dict.fromkeys(damage + [describe_damage(each.damage) for each in losses]))
     if damage and not accepts_loss:
         raise BackupError(
             f"{'; '.join(damage)}. To use what can still be read, and lose the rest, add "
@@ -80,20 +82,27 @@ def _refuse_mixed(directories: list[DataDirectory]) -> None:
 
 
 def _choose(candidates: list[Candidate]) -> tuple[Candidate, LogRange] | None:
-    """Return the newest intact candidate; of equally new ones, that which reaches back furthest."""
+    """Return the newest intact candidate; of equally new ones, that which reaches back furthest.
+
+    A checkpoint that has lost some keys is better than a state from before it.
+    """
+    lossy: tuple[Candidate, LogRange] | None = None
+    lost_keys = 0
     for candidate in sorted(candidates, key=lambda each: (each.last, -each.base_index))[::-1]:
-        log_range = LogRange()
+        if lossy and candidate.last[1] < lossy[0].base_index:
+            break
         try:
-            if candidate.snapshot is not None:
-                index, term = candidate.snapshot.index, candidate.snapshot.term
-                for number, chunk in enumerate(candidate.chunks()):
-                    log_range.add_snapshot_chunk(index, term, chunk, number)
+            log_range = candidate.state.verify() if candidate.state else LogRange()
             log_range.add_entries(candidate.entries())
         except LogDamaged as damage:
-            candidate.directory.damage = candidate.directory.damage or describe_damage(damage)
-        else:
+            candidate.note_damage(damage)
+            continue
+        if candidate.loss is None:
             return candidate, log_range
-    return None
+        candidate.note_damage(candidate.loss.damage)
+        if lossy is None or (candidate.last == lossy[0].last and candidate.loss.keys < lost_keys):
+            lossy, lost_keys = (candidate, log_range), candidate.loss.keys
+    return lossy
 
 
 def _history(
@@ -104,7 +113,7 @@ def _history(
 ) -> History:
     cluster = next((each.initial_cluster for each in directories if each.initial_cluster), None)
     partitions = [
-        PartitionHistory(candidate.partition, log_range, candidate.chunks, candidate.entries)
+        PartitionHistory(candidate.partition, log_range, candidate.loading, candidate.entries)
         for candidate, log_range in chosen
     ]
     count = cluster.partitions if cluster else partitions[-1].number + 1
@@ -113,7 +122,12 @@ def _history(
     origin = directories[0].path if len(directories) == 1 else "this set of directories"
     databases = (cluster.databases or 1) if cluster else DEFAULT_DATABASES
     history = History(origin, partitions, count, databases, start_of(ranges, end_ms), end_ms, None)
-    history.warnings += [f"{text}. Writes after the damage may be missing." for text in damage]
+    losses = {
+        describe_damage(each.loss.damage): each.loss.describe() for each, _ in chosen if each.loss
+    }
+    history.warnings += [
+        f"{text}. {losses.get(text, 'Writes after the damage may be missing.')}" for text in damage
+    ]
     history.warnings += [
         f"The last batch of {path} is unreadable, and was ignored. After a crash, that is a write "
         "that was never acknowledged; otherwise the file is damaged."

@@ -10,9 +10,9 @@ from typing import Final
 
 from respkv.cluster.topology import Topology
 from respkv.log.damage import ForeignDirectory
+from respkv.log.directory import STATE_PREFIXES
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.segment import segment_names
-from respkv.log.snapshot import SNAPSHOT_PREFIX
 from respkv.node.cluster.rollback_guard import is_marked_removed
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.multiraft.cluster_file import stored_membership
@@ -113,6 +113,6 @@ def _has_data(directory: str) -> bool:
     if not os.path.isdir(directory):
         return False
     names = os.listdir(directory)
-    has_snapshot = any([name.startswith(SNAPSHOT_PREFIX) for name in names])
+    has_snapshot = any([name.startswith(STATE_PREFIXES) for name in names])
     has_segments = bool(segment_names(RealFileSystem(), directory))
     return MEMBERSHIP_FILE in names or has_snapshot or has_segments

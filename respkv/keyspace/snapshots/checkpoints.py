@@ -15,8 +15,10 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import freeze_first_chunks, load_state_incrementally
+from respkv.log.damage import LogDamaged
 from respkv.steps import Steps, Work
 from respkv.storage.checkpoint import Checkpoint
+from respkv.storage.damage import RecordDamaged
 from respkv.storage.manifest import owner_chunks
 
 WRITTEN_PER_STEP: Final = 256 << 10  # see `Cache.write_pending`; about a millisecond
@@ -65,8 +67,12 @@ class KeyspaceCheckpoint:
         yield from self._first_chunks
 
 
-def opening_checkpoint(backing: Backing, name: str) -> Steps[Keyspace]:
+def opening_checkpoint(
+    backing: Backing, name: str, lost: dict[tuple[int, int], LogDamaged] | None = None
+) -> Steps[Keyspace]:
     """Open a checkpoint with a new backing. It reads the index, and only the values that it must.
+
+    If `lost` is given, it gets the damaged ones by database and position; they must not be read.
 
     Raises:
         LogDamaged, RecordDamaged: one of its files is missing or corrupt.
@@ -74,7 +80,7 @@ def opening_checkpoint(backing: Backing, name: str) -> Steps[Keyspace]:
     """
     store = backing.store
     assert store is not None
-    tables = yield from store.opening(name)
+    tables = yield from store.opening(name, checks_sizes=lost is None)
     with closing(owner_chunks(store.volume, name)) as chunks:
         header, fields = next(chunks), json.loads(next(chunks))
         keyspace = yield from load_state_incrementally(chain([header], chunks), backing)
@@ -85,7 +91,12 @@ def opening_checkpoint(backing: Backing, name: str) -> Steps[Keyspace]:
         database.cache.add_stored(fields["sizes"].get(str(db), 0))
         yield from database.deadlines.indexing()
         for position in (yield from store.indexing(table)):
-            database.count(database.cache.preload(position, attachments))
+            try:
+                database.count(database.cache.preload(position, attachments))
+            except (LogDamaged, RecordDamaged) as error:
+                if lost is None:
+                    raise
+                lost[db, position] = error.damage if isinstance(error, RecordDamaged) else error
             yield 0
     keyspace.select(0)
     return keyspace

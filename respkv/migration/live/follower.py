@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import IO, Any, Final, TypeAlias
 
+from respkv.backup.scratch import scratch_directory
 from respkv.migration.command_stream import CommandStream
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import RdbFile
@@ -81,7 +82,10 @@ class Follower:
 
     def inspect(self) -> None:
         """Fetch a snapshot and check it, without writing."""
-        with closing(self._connect()) as link, tempfile.TemporaryFile() as file:
+        with (
+            closing(self._connect()) as link,
+            tempfile.TemporaryFile(dir=scratch_directory()) as file,
+        ):
             link.synchronize("", NO_OFFSET)
             self._receive_snapshot(link, file)
 
@@ -196,7 +200,7 @@ class Follower:
 
     def _load_snapshot(self, link: Link) -> None:
         batches = self._batches
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=scratch_directory()) as file:
             self._receive_snapshot(link, file)
             self._begin(LOADING)
             if batches.may_have_keys:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import IO, Final
 
+from respkv.backup.scratch import scratch_directory
 from respkv.migration.errors import MigrationError
 
 SEGMENT_BYTES: Final = 32 << 20  # disk space is freed in these steps
@@ -16,14 +17,14 @@ _HEAD: Final = Struct("<qI")  # the time of arrival, and the size
 def no_space(error: OSError) -> MigrationError:
     """Return the error for a temporary file that cannot be written."""
     return MigrationError(
-        f"cannot write a temporary file in {tempfile.gettempdir()}: {error.strerror}; set TMPDIR "
+        f"cannot write a temporary file in {scratch_directory()}: {error.strerror}; set TMPDIR "
         "to a directory with more space"
     )
 
 
 class _Segment:
     def __init__(self) -> None:
-        self.file: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed once it is read
+        self.file: IO[bytes] = tempfile.TemporaryFile(dir=scratch_directory())  # noqa: SIM115
         self.written = 0
         self.read = 0
 

@@ -4,14 +4,25 @@ import logging
 import os
 import sys
 import time
+from collections.abc import Container
 from typing import Final
 
 from respkv.log.segment import segment_number
-from respkv.log.snapshot import SNAPSHOT_PREFIX
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX
+from respkv.storage.volume import INDEX
 
 logger = logging.getLogger("respkv")
 
 _BAR_CELLS: Final = 40
+
+
+def _is_loaded(name: str, names: Container[str]) -> bool:
+    """Return whether a file counts: not records, nor a snapshot that has a checkpoint."""
+    if name.endswith(".new"):
+        return False
+    if name.startswith(SNAPSHOT_PREFIX):
+        return name.replace(SNAPSHOT_PREFIX, CHECKPOINT_PREFIX) not in names
+    return name.startswith((CHECKPOINT_PREFIX, f"{INDEX}-"))
 
 
 class LoadingProgress:
@@ -21,13 +32,14 @@ class LoadingProgress:
         self.started = time.time()
         self.log_bytes = 0
         self.loaded_bytes = 0
-        snapshot_bytes = 0
-        for entry in os.scandir(directory):
-            if segment_number(entry.name):
+        state_bytes = 0
+        entries = {entry.name: entry for entry in os.scandir(directory)}
+        for name, entry in entries.items():
+            if segment_number(name):
                 self.log_bytes += entry.stat().st_size
-            elif entry.name.startswith(SNAPSHOT_PREFIX) and not entry.name.endswith(".new"):
-                snapshot_bytes += entry.stat().st_size
-        self.total_bytes = 2 * self.log_bytes + snapshot_bytes
+            elif _is_loaded(name, entries):
+                state_bytes += entry.stat().st_size
+        self.total_bytes = 2 * self.log_bytes + state_bytes
         self._read_bytes = 0
         self._shown = -1
         self._on_terminal = sys.stderr.isatty()

@@ -9,25 +9,19 @@ from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
 logger = logging.getLogger("respkv")
 
 _PROCESSES: Final = {IN_SERVER: "the server", IN_SNAPSHOT: "the snapshot process"}
-_AT_START: Final = (
+_ADVICE: Final = (
     "It may have been killed externally, so the script runs again. If this start also crashes or "
     "hangs"
 )
-_IN_SNAPSHOT: Final = "Without a snapshot the log grows. If the next attempt also fails there"
 
 
 def warn_at_start(fs: FileSystem, directory: str) -> None:
-    """Warn if the previous server or snapshot process of this directory died in a script."""
+    """Warn if the previous server, or an earlier release's snapshot process, died in a script."""
     for name in _PROCESSES:
-        _warn(fs, directory, name, _AT_START)
+        _warn(fs, directory, name)
 
 
-def warn_of_snapshot(fs: FileSystem, directory: str) -> None:
-    """Warn if the snapshot process has just died in a script."""
-    _warn(fs, directory, IN_SNAPSHOT, _IN_SNAPSHOT)
-
-
-def _warn(fs: FileSystem, directory: str, name: str, advice: str) -> None:
+def _warn(fs: FileSystem, directory: str, name: str) -> None:
     found = read_mark(fs, directory, name)
     if found is None:
         return
@@ -41,7 +35,7 @@ def _warn(fs: FileSystem, directory: str, name: str, advice: str) -> None:
         found.term,
         found.index,
         text,
-        advice,
+        _ADVICE,
         directory,
         extra={
             "fields": {

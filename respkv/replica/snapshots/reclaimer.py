@@ -11,6 +11,8 @@ from respkv.storage.compaction import compacting, needs_compaction
 CHECK_TICKS: Final = 5
 SNAPSHOT_KEPT_MS: Final = 60_000  # after its last use, beside a checkpoint of the same state
 RETIRED_BYTES_MAX: Final = 32 << 20  # while entries are applied; more bring a checkpoint forward
+FLUSH_UNDO_MS: Final = 600_000  # a checkpoint ends the chance to undo a flush without a backup
+FLUSH_UNDO_FREE_BYTES: Final = 1 << 30
 
 
 class Reclaimer:
@@ -24,6 +26,8 @@ class Reclaimer:
         self._checkpointer = checkpointer
         self._ticks = replica.partition  # the partitions of a node take turns
         self._checked_index = -1
+        self._checked_tables = replica.keyspace.tables()
+        self._flushed_index = self._flushed_ms = 0  # when the last flush was noticed
 
     def tick(self) -> None:
         """Start the work that is due."""
@@ -61,6 +65,8 @@ class Reclaimer:
         replica, saved, checkpointer = self._replica, self._saved, self._checkpointer
         is_idle = replica.applied_index == self._checked_index
         self._checked_index = replica.applied_index
+        if self._keeps_flushed_data():
+            return
         if checkpointer.job.is_running or (checkpointer.keeps_snapshots and not is_idle):
             return
         allowed = 0 if is_idle else RETIRED_BYTES_MAX + checkpointer.rewritten_bytes
@@ -68,6 +74,21 @@ class Reclaimer:
             saved.base.index and not saved.has_checkpoint(saved.base)
         ):
             checkpointer.frees_space = True
+
+    def _keeps_flushed_data(self) -> bool:
+        """Return whether the last checkpoint precedes a recent flush, and its space is not needed."""
+        replica, now_ms = self._replica, self._replica.runtime.monotonic_ms()
+        wal, records = replica.log_writer.wal, replica.store.records
+        tables, self._checked_tables = self._checked_tables, replica.keyspace.tables()
+        if any([at.is_dropped and at.live_bytes and at.records is records for at in tables]):
+            self._flushed_index, self._flushed_ms = replica.applied_index, now_ms
+        volume = replica.store.volume
+        return (
+            self._saved.base.index < self._flushed_index
+            and now_ms - self._flushed_ms < FLUSH_UNDO_MS
+            and not (wal.full or records.is_stalled)
+            and volume.fs.free_bytes(volume.directory) > FLUSH_UNDO_FREE_BYTES
+        )
 
     def _remove_idle_snapshot(self) -> None:
         saved, runtime = self._saved, self._replica.runtime

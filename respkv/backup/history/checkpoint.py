@@ -1,0 +1,124 @@
+"""Reads a checkpoint of a stopped node, even if some of its records are damaged."""
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final
+
+from respkv.admin.formatting import plural
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
+from respkv.keyspace.snapshots.state import dump_state, first_chunks, load_state_incrementally
+from respkv.log.damage import LogDamaged
+from respkv.log.files import FileSystem
+from respkv.log.snapshot import SnapshotName
+from respkv.steps import Steps, complete
+from respkv.storage.damage import RecordDamaged
+from respkv.storage.records import offset_at, size_at
+from respkv.storage.table import Table, key_in
+from respkv.storage.volume import FileSet, Volume
+
+NAMES_MAX: Final = 20
+NAME_BYTES_MAX: Final = 200
+
+
+@dataclass
+class Loss:
+    """The keys of a checkpoint that cannot be read."""
+
+    damage: LogDamaged  # the first
+    keys: int = 0
+    names: list[str] = field(default_factory=list)  # some of those that the damage has spared
+
+    def describe(self) -> str:
+        """Return sentences on what a restore lacks."""
+        if not self.keys:
+            return "No key is lost."
+        names = (": " if len(self.names) == self.keys else ", among them ") + ", ".join(self.names)
+        return (
+            f"Lost {plural(self.keys, 'key')}{names * bool(self.names)}. Later writes are replayed as "
+            "if a lost key had not existed, so it may have a partial value, and so may keys that "
+            "were computed from it."
+        )
+
+
+class CheckpointReader:
+    """Opens a checkpoint for each call, so that only one index is in memory at a time.
+
+    Its methods raise `LogDamaged` if the manifest or the index is damaged: no key can be found then.
+    """
+
+    def __init__(self, fs: FileSystem, directory: str, state: SnapshotName) -> None:
+        self.loss: Loss | None = None  # known after `verify`
+        self._volume = Volume(fs, directory)
+        self._state = state
+        self._unloaded: dict[tuple[int, int], LogDamaged] = {}
+
+    def verify(self) -> list[bytes]:
+        """Read every record; return the first two chunks of the equivalent snapshot."""
+        with self._opened() as keyspace:
+            self._check_sizes(keyspace.backing)
+            for db, table in enumerate(keyspace.tables()):
+                for position in range(table.count):
+                    if damage := self._damage_at(db, table, position):
+                        loss = self.loss = self.loss or Loss(damage)
+                        loss.keys += 1
+                        if len(loss.names) < NAMES_MAX and (key := _spared_key(table, position)):
+                            where = f" in database {db}" if db else ""
+                            loss.names.append(repr(key[:NAME_BYTES_MAX])[1:] + where)
+            return list(islice(first_chunks(keyspace), 2))
+
+    def loading(self, backing: Backing) -> Steps[Keyspace]:
+        """Copy the state to another backing, without the keys of `loss`."""
+        with self._opened() as source:
+            if self.loss is None:
+                return (yield from load_state_incrementally(dump_state(source), backing))
+            keyspace = yield from load_state_incrementally(first_chunks(source), backing)
+            for db, table in enumerate(source.tables()):
+                original, copy = source.databases[db], keyspace.databases[db]
+                for position in range(table.count):
+                    if self._damage_at(db, table, position) is None:
+                        copy.load(*original.item_at(position))
+                        if (deadline_ms := original.deadlines.at(position)) >= 0:
+                            copy.load_deadline(copy.size() - 1, deadline_ms)
+                        yield 0
+            return keyspace
+
+    @contextmanager
+    def _opened(self) -> Iterator[Keyspace]:
+        try:
+            with closing(Backing(FileSet(self._volume, self._state.partition))) as backing:
+                yield complete(opening_checkpoint(backing, self._state.checkpoint, self._unloaded))
+        except RecordDamaged as error:
+            raise error.damage from None
+        finally:
+            self._volume.close_all()
+
+    def _check_sizes(self, backing: Backing) -> None:
+        """A server refuses a short file, even if only dead records are gone."""
+        assert backing.store is not None
+        try:
+            for file in backing.store.records.files.values():
+                backing.store.check_size(file.name, file.size)
+        except LogDamaged as damage:
+            self.loss = Loss(damage)
+
+    def _damage_at(self, db: int, table: Table, position: int) -> LogDamaged | None:
+        try:
+            table.read(position)
+        except RecordDamaged as error:
+            return error.damage
+        return self._unloaded.get((db, position))
+
+
+def _spared_key(table: Table, position: int) -> bytes | None:
+    """Return the key of a damaged record, if its hash in the index confirms it."""
+    address = table.address(position)
+    file = table.records.file_at(address)
+    with suppress(OSError, IndexError):
+        key = key_in(file.volume.file(file.name).read_at(offset_at(address), size_at(address)))
+        if table.likely_address(key) == address:
+            return key
+    return None

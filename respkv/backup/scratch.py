@@ -1,0 +1,107 @@
+"""The tools' temporary data: where it goes, and a store that keeps a keyspace out of memory."""
+
+import errno
+import os
+import tempfile
+from typing import IO, Final
+
+from respkv.backup.errors import BackupError
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import CacheBudget
+from respkv.keyspace.keyspace import Keyspace
+from respkv.log.files import File
+from respkv.log.filesystem import RealFile, RealFileSystem
+from respkv.steps import Result, Steps, complete
+from respkv.storage.compaction import compacting, needs_compaction
+from respkv.storage.volume import FileSet, Volume
+
+CACHE_BYTES: Final = 64 << 20
+BUFFER_BYTES: Final = 1 << 20  # less data needs no file
+_ON_DISK: Final = "/var/tmp"  # /tmp is often in memory
+
+
+def scratch_directory() -> str:
+    """Return the directory for large temporary files: TMPDIR, or else one that is on a disk."""
+    is_chosen = any(map(os.environ.get, ("TMPDIR", "TEMP", "TMP")))
+    if not is_chosen and os.name == "posix" and os.access(_ON_DISK, os.W_OK):
+        return _ON_DISK
+    return tempfile.gettempdir()
+
+
+class Scratch:
+    """The backing of one keyspace, with a bounded cache. It must be closed.
+
+    Its methods raise `BackupError` once a write has failed, since records then pile up in memory.
+    """
+
+    def __init__(self, cache_bytes: int = CACHE_BYTES) -> None:
+        self._fs = _AnonymousFiles()
+        volume = Volume(self._fs, "")
+        volume.buffer_bytes = BUFFER_BYTES
+        self.backing = Backing(FileSet(volume, 0), CacheBudget(cache_bytes))
+        assert self.backing.store is not None
+        self._store = self.backing.store
+        self._checked_bytes = 0
+
+    def fill(self, loading: Steps[Result]) -> Result:
+        """Run steps that load data into `backing`, and return their result."""
+        while True:
+            try:
+                next(loading)
+            except StopIteration as end:
+                result: Result = end.value
+                return result
+            self._check()
+
+    def maintain(self, keyspace: Keyspace) -> None:
+        """Free the space of overwritten values; call it between entries."""
+        self._check()
+        store = self._store
+        if store.records.appended_bytes - self._checked_bytes < store.volume.file_bytes_min:
+            return
+        if needs_compaction(store, keyspace.tables()):
+            for _ in compacting(store, keyspace.tables(), store.records.total_bytes):
+                self._check()
+            complete(store.file_set.deleting())
+        self._checked_bytes = store.records.appended_bytes
+
+    def close(self) -> None:
+        """Delete the files."""
+        self.backing.close()
+        complete(self._store.file_set.deleting())
+
+    def _check(self) -> None:
+        if self._store.records.is_stalled:
+            failure = self._store.volume.failure
+            why = failure.strerror if failure else os.strerror(errno.ENOSPC)
+            remedy = "set TMPDIR to a directory with space for twice the largest partition"
+            if failure and failure.errno == errno.EMFILE:
+                remedy = "raise the limit with ulimit -n"
+            raise BackupError(
+                f"cannot write the data to temporary files in {scratch_directory()}: {why}; {remedy}"
+            )
+
+
+class _AnonymousFiles(RealFileSystem):
+    """Files without names on disk, so that even a killed tool leaves no data behind."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._files: dict[str, IO[bytes]] = {}
+
+    def open(self, path: str, create: bool = False) -> RealFile:
+        if path not in self._files:
+            self._files[path] = tempfile.TemporaryFile(dir=scratch_directory())  # noqa: SIM115
+        return _BorrowedFile(self._files[path].fileno())
+
+    def is_cached(self, file: File, offset: int, size: int) -> bool:
+        return True  # nothing else waits, so there is no need to prefetch
+
+    def remove(self, path: str) -> None:
+        if path in self._files:
+            self._files.pop(path).close()
+
+
+class _BorrowedFile(RealFile):
+    def close(self) -> None:
+        """Keep the descriptor: it is the only reference to the file."""
