@@ -469,6 +469,9 @@ class Node:
         self.users.log.denials.clear()
         for replica in self.replicas():
             replica.keyspace.local.stats = KeyStats()
+        budget, volume = self.runtime.storage.budget, self.runtime.storage.volume
+        budget.hits = budget.misses = 0
+        volume.written_bytes = volume.compactions = volume.compacted_bytes = 0
 
 
 def _read_nothing(_: object, argv: Argv) -> Reply:

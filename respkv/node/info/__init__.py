@@ -15,13 +15,14 @@ from respkv.node.info.clients import clients_fields
 from respkv.node.info.keyspace import keyspace_fields
 from respkv.node.info.memory import memory_fields
 from respkv.node.info.stats import stats_fields
+from respkv.node.info.storage import storage_fields
 from respkv.node.node import Node
 from respkv.node.stats.activity import activity_fields
 from respkv.system import system
 
 Fields = dict[str, object]
 
-# The snapshot process shares no memory with the server.
+# The server never forks.
 _COPY_ON_WRITE: Final = """
     current_cow_peak current_cow_size current_cow_size_age rdb_last_cow_size aof_last_cow_size
     module_fork_in_progress module_fork_last_cow_size
@@ -107,7 +108,7 @@ def _persistence(node: Node) -> Fields:
         "rdb_last_load_keys_expired": 0,  # expiry is logged, and never a part of loading
         "rdb_last_load_keys_loaded": node.loaded_keys,
         "aof_enabled": 1,
-        # Every snapshot compacts the log, and so is a rewrite as well as a save.
+        # Every checkpoint compacts the log, and so is a rewrite as well as a save.
         "aof_rewrite_in_progress": int(snapshots.running),
         "aof_rewrite_scheduled": int(bool(snapshots.queued)),
         "aof_last_rewrite_time_sec": snapshots.last_seconds,
@@ -378,6 +379,7 @@ _SECTIONS: Final = {
     "cluster": _cluster,
     "tls": _tls,
     "respkv": _respkv,
+    "storage": storage_fields,
     "partitions": _partitions,
     "activity": _activity,
     "keyspace": keyspace_fields,

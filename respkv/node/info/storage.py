@@ -1,0 +1,27 @@
+"""INFO storage."""
+
+from respkv.node.node import Node
+
+
+def storage_fields(node: Node) -> dict[str, object]:
+    """Return the cache and the storage engine's files, summed over the local replicas."""
+    budget, volume = node.runtime.storage.budget, node.runtime.storage.volume
+    replicas, managers = node.replicas(), node.snapshot_managers()
+    caches = [database.cache for replica in replicas for database in replica.keyspace.databases]
+    lookups = budget.hits + budget.misses
+    return {
+        "cache_bytes": budget.used_bytes,
+        "cache_limit_bytes": node.config["cache-memory"],
+        "cache_pinned_bytes": sum([cache.pinned_bytes for cache in caches]),
+        "cache_keys": sum([len(cache.by_key) for cache in caches]),
+        "cache_hits": budget.hits,
+        "cache_misses": budget.misses,
+        "cache_hit_rate": f"{budget.hits / lookups if lookups else 1:.4f}",
+        "index_bytes": sum([cache.table.memory_bytes() for cache in caches]),
+        "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),
+        "disk_total_bytes": sum([replica.store.disk_bytes() for replica in replicas]),
+        "disk_written_bytes": volume.written_bytes,
+        "compactions_running": sum([each.reclaimer.compaction.is_running for each in managers]),
+        "compactions": volume.compactions,
+        "compaction_copied_bytes": volume.compacted_bytes,
+    }
