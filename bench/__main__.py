@@ -7,6 +7,7 @@ report shows the medians.
 
 import argparse
 import datetime
+import logging
 import os
 import platform
 import random
@@ -32,7 +33,7 @@ from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.large import huge_commands, many_keys
+from bench.large import huge_commands
 from bench.long_runs import LONG_RUNS
 from bench.lua.scenario import scripts
 from bench.production import production
@@ -41,7 +42,9 @@ from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, 
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.small_values import small_values
-from bench.snapshot_cost import SNAPSHOT_COST
+from bench.storage.all_data import all_data
+from bench.storage.one_node import cold_data, many_keys, overwrites
+from bench.storage.rates import cache_rates
 from bench.tools.backup import backup, large_backup
 from bench.tools.migration import large_migration, migration
 from bench.write_scaling import write_scaling
@@ -63,6 +66,10 @@ SCENARIOS = {
     "feed": feed,
     "cliffs": cliffs,
     "many-keys": many_keys,
+    "overwrites": overwrites,
+    "cold-data": cold_data,
+    "all-data": all_data,
+    "cache-rates": cache_rates,
     "huge-commands": huge_commands,
     "scripts": scripts,
     "production": production,
@@ -76,7 +83,6 @@ SCENARIOS = {
     "large-backup": large_backup,
     "migration": migration,
     "large-migration": large_migration,
-    **SNAPSHOT_COST,
     **FAULTS,
     **LONG_RUNS,
 }
@@ -115,14 +121,14 @@ def _name_list(known: Iterable[str]) -> Callable[[str], list[str]]:
     return read
 
 
-def _builds(chosen: list[str], folder: Path) -> list[Build]:
+def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build]:
     prefer_unpacked()
     reference_server()  # no peer, but redis-benchmark is in the same directory
     programs = {
         REDIS: lambda: peer_server("redis-8"),
         VALKEY: lambda: peer_server("valkey"),
         PURE: lambda: _install(folder / "pure", compiled=False),
-        COMPILED: lambda: _install(folder / "compiled", compiled=True),
+        COMPILED: lambda: compiled or _install(folder / "compiled", compiled=True),
     }
     return [
         Build(name, programs[name](), name in (REDIS, VALKEY))
@@ -173,6 +179,18 @@ def main() -> int:
         "--baseline",
         help="the `respkv` program of another version, to compare the compiled build with",
     )
+    parser.add_argument(
+        "--compiled",
+        type=os.path.abspath,
+        help="the `respkv` program of a compiled build, to measure instead of compiling this tree",
+    )
+    parser.add_argument(
+        "--keys",
+        type=int,
+        nargs="+",
+        default=[],
+        help="numbers of keys for many-keys, overwrites, cold-data, all-data and cache-rates",
+    )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
         "--workloads",
@@ -203,6 +221,8 @@ def main() -> int:
     )
     parser.add_argument("--out", type=Path, help="directory for report.md, results.json and plots")
     arguments = parser.parse_args()
+    report.logger.addHandler(logging.StreamHandler())
+    report.logger.setLevel(logging.INFO)
     names = arguments.only
     started = time.monotonic()
     figures: list[Figure] = []
@@ -211,7 +231,7 @@ def main() -> int:
         folder = arguments.environments or Path(scratch)
         chosen = arguments.builds
         try:
-            builds = _builds(chosen, folder.resolve())
+            builds = _builds(chosen, folder.resolve(), arguments.compiled)
             etcd = etcd_server() if ETCD in chosen and "cluster" in names else None
         except RuntimeError as error:
             raise SystemExit(str(error)) from error
@@ -222,7 +242,7 @@ def main() -> int:
             arguments.rounds, arguments.seconds or DEFAULT_SECONDS, arguments.faults,
             arguments.minutes, random.Random(arguments.seed), _log_progress,
             arguments.workloads, until_snapshot=arguments.seconds is None,
-            log_share=arguments.log_share,
+            log_share=arguments.log_share, keys=arguments.keys,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

@@ -1,4 +1,4 @@
-"""One node with ten million keys, and single commands on a million elements."""
+"""Single commands on a million elements."""
 
 import time
 from collections.abc import Callable
@@ -6,45 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from bench.harness.bench import Bench
-from bench.harness.client import Client, fill, percentile, probe
+from bench.harness.client import Client, probe
 from bench.harness.processes import START_SECONDS, Build, running
 from bench.report import Figure
-from bench.scenarios import KEYS, VALUE
 from respkv.wire.run import encode_command
 
 POLICY = "everysec"
-# High enough that only the measured snapshot runs
-NO_AUTO_SNAPSHOT = ("--snapshot-log-bytes", "2gb")
-SCALE = 10  # ratio of the large to the small data set
 ELEMENTS = 1_000_000
-
-
-def many_keys(bench: Bench) -> list[Figure]:
-    """Measure a snapshot during SETs, and a restart from it. One round, as it takes minutes."""
-    sizes = (KEYS, SCALE * KEYS)
-    saves = [Figure(f"snapshot of {keys:,} keys", "s") for keys in sizes]
-    starts = [Figure(f"start with {keys:,} keys", "s") for keys in sizes]
-    waits = [Figure(f"p99.9 of SETs during the {save.name}: more by", "ms") for save in saves]
-    for build in bench.respkv_builds():
-        for keys, save, start, wait in zip(sizes, saves, starts, waits, strict=True):
-            bench.say(f"{keys:,} keys, {build.name}")
-            with running(build, bench.scratch, POLICY, *NO_AUTO_SNAPSHOT) as server:
-                fill(server.port, keys, VALUE)
-                quiet = probe(server.port, bench.seconds)
-                seconds, meanwhile = _probe_during(server.port, server.snapshot)
-                save.add(build.name, seconds)
-                wait.add(build.name, percentile(meanwhile, 0.999) - percentile(quiet, 0.999))
-                server.kill()
-                start.add(build.name, server.start())
-            save.commands[build.name] = build.command_line(POLICY, *NO_AUTO_SNAPSHOT)
-    return [*saves, _growth(*saves), *starts, _growth(*starts), *waits]
-
-
-def _growth(few: Figure, many: Figure) -> Figure:
-    figure = Figure(f"{many.name}, of that of {KEYS:,}", "×")
-    for build, (seconds,) in many.rounds.items():
-        figure.add(build, seconds / few.rounds[build][0])
-    return figure
 
 
 def huge_commands(bench: Bench) -> list[Figure]:

@@ -1,6 +1,7 @@
 """Reports measurements as a table, as JSON and as plots."""
 
 import json
+import logging
 import statistics
 from collections.abc import Callable
 from pathlib import Path
@@ -16,6 +17,8 @@ BASELINE = "baseline"  # another version of respkv, to measure the effect of a c
 FASTEST = "the fastest peer"
 GROUPS_A_ROW = 6  # of bars in a plot
 
+logger = logging.getLogger("bench")
+
 
 class Figure:
     """One line of the table: a value per round for each build."""
@@ -30,8 +33,9 @@ class Figure:
         self.commands: dict[str, str] = {}  # how server and driver were started
 
     def add(self, build: str, value: float) -> None:
-        """Record one round's value."""
+        """Record one round's value, and log it."""
         self.rounds.setdefault(build, []).append(value)
+        logger.info("  %s, %s: %s %s", self.name, build, format_value(value), self.unit)
 
     def add_run(self, build: str, run: Run, value: str) -> None:
         """Record one of a run's values, and the run's CPU usage."""
@@ -72,7 +76,8 @@ def table(figures: list[Figure]) -> list[str]:
     measured = [peer for peer in PEERS if any(peer in figure.rounds for figure in figures)]
     peers = sorted(measured, key=fastest.count, reverse=True)
     ratio = [f"of {FASTEST}"] if peers else []
-    builds = [build for build in (PURE, COMPILED) if any(build in each.rounds for each in figures)]
+    own = (BASELINE, PURE, COMPILED)
+    builds = [build for build in own if any(build in each.rounds for each in figures)]
     heads = ["what", "unit", *peers]
     for build in builds:
         heads += [build, *ratio]

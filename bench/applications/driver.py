@@ -94,7 +94,7 @@ def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bo
     assert driver.stdout is not None
     if (line := driver.stdout.readline()) != "ready\n":
         raise RuntimeError(f"{nodes.command_line()}: {line}")
-    snapshots_before = _await_snapshots(nodes)
+    snapshots_before = await_snapshots(nodes)
     cpu_before = nodes.cpu_seconds()
     print(file=driver.stdin, flush=True)
     while until_snapshot and driver.poll() is None:
@@ -107,7 +107,7 @@ def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bo
     text = driver.stdout.read()
     if driver.wait():
         raise RuntimeError(f"{nodes.command_line()}: {text}")
-    snapshots = _await_snapshots(nodes) - snapshots_before
+    snapshots = await_snapshots(nodes) - snapshots_before
     server_cpu = nodes.cpu_seconds() - cpu_before
     found = json.loads(text)
     figures = {f"{name}_latency_ms": found[f"{name}_ms"] for name in ("p50", "p99", "max")}
@@ -135,7 +135,7 @@ def _snapshots(nodes: RespNodes) -> tuple[int, int]:
     return total, busy
 
 
-def _await_snapshots(nodes: RespNodes) -> int:
+def await_snapshots(nodes: RespNodes) -> int:
     """Return the number of snapshots of all nodes, once none is under way."""
     while True:
         total, busy = _snapshots(nodes)

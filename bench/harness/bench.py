@@ -24,6 +24,7 @@ class Bench:
     workloads: Collection[str] = ()  # names of the application workloads; empty for all
     until_snapshot: bool = False  # application runs last until a snapshot, not for `seconds`
     log_share: float = 1  # in those runs, of the log size that triggers a snapshot by default
+    keys: Collection[int] = ()  # sizes for the scenarios of bench/storage; empty for their own
 
     def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:
         """Call `measure` for every build, once per round."""

@@ -35,7 +35,7 @@ def compiled_program(source: Path, scratch: Path) -> str:
     compiler = shutil.which("cc")
     if compiler is None:
         raise SystemExit("no C compiler (cc) found; install one to build the load generator")
-    subprocess.run([compiler, "-O2", "-o", str(program), str(source)], check=True)
+    subprocess.run([compiler, "-O2", "-o", str(program), str(source), "-lm"], check=True)
     return str(program)
 
 
@@ -43,7 +43,7 @@ class Load:
     """A workload: the operation, the number of clients, the pipeline depth and the key count."""
 
     def __init__(self, mode: str, clients: int, pipeline: int = 1, keys: int = KEYS) -> None:
-        self.mode = mode  # "set", "get" or "fill"
+        self.mode = mode  # "set", "zipf", "get" or "fill"
         self.clients = clients
         self.pipeline = pipeline
         self.keys = keys

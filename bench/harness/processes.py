@@ -97,12 +97,28 @@ class MeasuredProcess(Process):
 
     def memory_bytes(self) -> int:
         """Return the memory of the server and its children; shared pages count once (Pss)."""
-        total = 0
-        for pid in self._processes():
-            for line in _read_proc(pid, "smaps_rollup").splitlines():
-                if line.startswith("Pss:"):
-                    total += int(line.split()[1]) * 1024
-        return total
+        texts = [_read_proc(pid, "smaps_rollup") for pid in self._processes()]
+        return 1024 * _sum_of("".join(texts), ["Pss:"])
+
+    def resident_bytes(self, kinds: list[str], forks: bool = False) -> int:
+        """Return the memory of all processes in pages of these kinds: Anon, File or Shmem.
+
+        If the server `forks`, shared pages count once, which takes a walk of the page tables.
+        """
+        own, *children = self._processes()
+        if forks and children:
+            name, fields = "smaps_rollup", [f"Pss_{kind}:" for kind in kinds]
+        else:
+            name, fields = "status", [f"Rss{kind}:" for kind in kinds]
+            command = _read_proc(
+                own, "cmdline"
+            )  # until its exec, a child shows the parent's memory
+            children = [pid for pid in children if _read_proc(pid, "cmdline") != command]
+        return 1024 * sum(_sum_of(_read_proc(pid, name), fields) for pid in (own, *children))
+
+    def device_read_bytes(self) -> int:
+        """Return the bytes that the server has read and not found in the page cache."""
+        return _sum_of(_read_proc(self.process.pid, "io"), ["read_bytes:"])
 
     def _processes(self) -> list[int]:
         found = [self.process.pid]
@@ -138,19 +154,24 @@ class Server(MeasuredProcess):
         return self.start_seconds
 
     def snapshot(self) -> None:
-        """Write a snapshot (Redis: rewrite the AOF), so that a restart replays little log."""
+        """Take a checkpoint (Redis: rewrite the AOF), so that a restart replays little log."""
         with Client(self.port, START_SECONDS) as client:
             if not self.build.is_redis:
                 client.call(b"SAVE")
                 return
+            _await_rewrite(client)
             client.call(b"BGREWRITEAOF")
-            while client.info("aof_rewrite_in_progress") != "0":
-                time.sleep(0.01)
+            _await_rewrite(client)
 
     def _serves(self) -> bool:
         with contextlib.suppress(OSError, RuntimeError), Client(self.port) as client:
             return client.call(b"SET", b"started", b"1") == b"OK"
         return False
+
+
+def _await_rewrite(client: Client) -> None:
+    while client.info("aof_rewrite_in_progress") != "0":
+        time.sleep(0.05)
 
 
 def _read_proc(pid: int, name: str) -> str:
@@ -159,6 +180,10 @@ def _read_proc(pid: int, name: str) -> str:
         return Path(f"/proc/{pid}/{name}").read_text()
     except OSError:
         return ""
+
+
+def _sum_of(text: str, fields: list[str]) -> int:
+    return sum(int(line.split()[1]) for line in text.splitlines() if line.startswith(tuple(fields)))
 
 
 def _cpu_seconds(pid: int) -> float:

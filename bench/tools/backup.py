@@ -10,10 +10,9 @@ from bench.harness.driver import Run
 from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import RespkvNodes, cluster_directory
-from bench.large import SCALE
 from bench.report import Figure
 from bench.scenarios import KEYS
-from bench.tools.common import ONE, THREE, deployment, run_tool
+from bench.tools.common import ONE, SCALE, THREE, deployment, run_tool
 from respkv.backup.generation import find_generations, read_head
 from respkv.backup.store import open_store
 from respkv.backup.times import now_ms

@@ -15,6 +15,7 @@ from bench.harness.processes import Build
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
 
 ONE, THREE = "one node", "three nodes"
+SCALE = 10  # ratio of the large to the small data set
 
 
 class Standalone(RespkvNodes):

@@ -12,10 +12,9 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import cluster_directory
-from bench.large import SCALE
 from bench.report import Figure
 from bench.scenarios import KEYS
-from bench.tools.common import ONE, THREE, deployment, run_tool
+from bench.tools.common import ONE, SCALE, THREE, deployment, run_tool
 from respkv.migration.live.cutover import CAUGHT_UP_SECONDS
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import peer_server

@@ -1,0 +1,1 @@
+"""Scenarios with large data: memory, checkpoints, restarts, and reads from the disk."""
