@@ -92,7 +92,11 @@ class MoveProgress:
         line = f"{plural(membership['moving'], 'partition')} to move"
         size = sum(move["bytes"] for move in moves.values())
         sent = sum(move["sent_bytes"] for move in moves.values())
-        if size:
+        if not any(self._sent.values()):
+            self._started_at = time.monotonic()  # the first export does not lower the rate
+        if size and not sent:
+            line += f", preparing snapshots of about {megabytes(size)}"
+        elif size:
             line += f", {megabytes(sent)} of {megabytes(size)} in flight transferred"
         seconds = time.monotonic() - self._started_at
         if sent and seconds > 1:
