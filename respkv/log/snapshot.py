@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator
 from typing import Final
 from zlib import crc32
 
-from respkv.log.chunks import frame_chunks, read_chunks
+from respkv.log.chunks import read_chunks
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
 
@@ -74,53 +74,6 @@ def snapshot_head(state: SnapshotName) -> bytes:
     """Return the header of a snapshot file."""
     head = _HEAD.pack(_MAGIC, state.partition, state.index, state.term, 0)[:-4]
     return head + struct.pack("<I", crc32(head))
-
-
-class SnapshotWriter:
-    """Writes a new snapshot; nothing refers to it before `finish`."""
-
-    def __init__(
-        self, fs: FileSystem, directory: str, partition: int, index: int, term: int
-    ) -> None:
-        self._fs = fs
-        self._directory = directory
-        self._name = snapshot_name(partition, index, term)
-        self._file = fs.open(join(directory, self._name + ".new"), create=True)
-        self._offset = 0
-        self._unsynced = 0
-        self._is_open = True
-        try:
-            self._put(snapshot_head(SnapshotName(self._name)))
-        except OSError:
-            self.close()
-            raise
-
-    def write(self, *chunks: bytes) -> None:
-        """Append chunks, none of them empty, with one write."""
-        self._put(frame_chunks(self._offset, chunks))
-
-    def finish(self) -> None:
-        """Sync the file, rename it into place, and sync the directory."""
-        self.write(b"")
-        self._file.datasync()
-        self.close()
-        path = join(self._directory, self._name)
-        self._fs.rename(path + ".new", path)
-        self._fs.sync_directory(self._directory)
-
-    def close(self) -> None:
-        """Close the file, if `finish` has not; `remove_unfinished` deletes it."""
-        if self._is_open:
-            self._is_open = False
-            self._file.close()
-
-    def _put(self, data: bytes) -> None:
-        self._file.write_at(self._offset, data)
-        self._offset += len(data)
-        self._unsynced += len(data)
-        if self._unsynced >= _SYNC_EVERY_BYTES:
-            self._file.datasync()
-            self._unsynced = 0
 
 
 class _ReadAhead:

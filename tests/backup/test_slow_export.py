@@ -65,9 +65,11 @@ def test_a_tool_that_cannot_wait_is_offered_the_same_state_again(large):
     index = offered()
     request = f"RESPKV.BACKUP SNAPSHOT 0 {index} 0"
     with ThreadPoolExecutor(1) as thread, large.connect() as client:
-        replies = thread.submit(client.pipeline, request, "SET later value", "SAVE")
+        replies = thread.submit(client.pipeline, request)
         with export_paused(large):
             assert str(replies.result()[0]).startswith("EXPORTING")
+            large.run("SET later value")
+            large.call("SAVE")
         assert offered() == index
         wait_until(lambda: isinstance(client.pipeline(request)[0], bytes))
         assert b"later" in client.call("RESPKV.BACKUP", "ENTRIES", "0", str(index))

@@ -13,9 +13,10 @@ from respkv.entry import Entry
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import join
 from respkv.log.salvage import plan_salvage, salvage
-from respkv.log.snapshot import SnapshotWriter
+from respkv.log.snapshot import snapshot_name
 from respkv.log.wal import Wal
 from respkv.simulation.faulty_disk import FaultyDisk
+from tests.log.snapshot_file import write_snapshot
 from tests.log.spares import fill_spares
 
 SEGMENT_BYTES = 1536
@@ -91,9 +92,7 @@ class SealedLog:
         self.state = self._state()
 
     def _snapshot(self, partition: int, index: int, term: int) -> None:
-        writer = SnapshotWriter(self.disk, DIRECTORY, partition, index, term)
-        writer.write(b"the state")
-        writer.finish()
+        write_snapshot(self.disk, DIRECTORY, snapshot_name(partition, index, term), [b"the state"])
         self.snapshots[partition] = (index, term)
 
     def _write(self) -> None:

@@ -1,22 +1,17 @@
-"""Writes the logs in `fixtures/`, one directory per released format.
-
-Run `python -m tests.log.format_fixture DIRECTORY` for a new format. Committed fixtures never
-change.
-"""
+"""Shows how `fixtures/format-1` was written, and reads it. A released fixture never changes."""
 
 import sys
 
-from respkv.replica.snapshots.builder import SnapshotBuilder, load_latest
-
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
+from respkv.log.snapshot import read_snapshot, snapshot_name
 from respkv.log.wal import Wal
 from respkv.replica.apply.replay import apply_entry
-from respkv.steps import finish
 from respkv.wire.run import encode_command
+from tests.log.snapshot_file import write_snapshot
 
 SEGMENT_BYTES = 2048
 DATABASES = 4
@@ -61,8 +56,10 @@ def write(directory: str) -> None:
     wal.copy_forward(1, [Entry(1, 1, TIME_MS, b"", NOOP)])
     wal.write()
     wal.roll()
-    for _ in SnapshotBuilder(fs, directory, wal.closed_segments(), [0], DATABASES).build(0, 12, 1):
-        pass
+    keyspace = Keyspace(DATABASES)
+    for index in range(1, 13):
+        apply_entry(keyspace, entry(index, 1))
+    write_snapshot(fs, directory, snapshot_name(0, 12, 1), list(dump_state(keyspace)))
     wal.add_snapshot(0, 12, 1)
     wal.add_hard_state(0, 2, 3)
     wal.add_entries(0, [entry(14, 2), entry(15, 2)])
@@ -81,8 +78,8 @@ def read(fs: FileSystem, directory: str) -> tuple[Wal, Keyspace]:
     """Open the log and replay partition 0."""
     wal = Wal.open(fs, directory, SEGMENT_BYTES)
     found = wal.recovered[0]
-    latest = load_latest(fs, directory, 0, found.snapshot_index, DATABASES)
-    keyspace, _, _ = finish(latest)
+    name = snapshot_name(0, found.snapshot_index, found.snapshot_term)
+    keyspace = load_state(read_snapshot(fs, directory, name))
     for logged in found.entries:
         apply_entry(keyspace, logged)
     return wal, keyspace

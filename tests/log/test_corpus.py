@@ -8,9 +8,10 @@ from respkv.log.damage import LogDamaged
 from respkv.log.files import join
 from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
 from respkv.log.segment import segment_names
-from respkv.log.snapshot import SnapshotWriter, read_snapshot, snapshot_name
+from respkv.log.snapshot import read_snapshot, snapshot_name
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.corpus import BIT, CUT, DIRECTORY, SealedLog, check_recovery, open_wal, state_of
+from tests.log.snapshot_file import write_snapshot
 
 BITS_STRIDE = 29  # a prime, so that every bit position and record offset occurs
 CUTS_STRIDE = 7
@@ -106,11 +107,8 @@ def test_a_snapshot_with_a_bit_flip_or_truncation_is_refused() -> None:
     """A snapshot is renamed only once it is complete and synced, so no part may be missing."""
     disk = FaultyDisk(SeededRng(1))
     chunks = [b"a chunk " * 5, b"another " * 7]
-    writer = SnapshotWriter(disk, DIRECTORY, 0, 12, 3)
-    for chunk in chunks:
-        writer.write(chunk)
-    writer.finish()
     name = snapshot_name(0, 12, 3)
+    write_snapshot(disk, DIRECTORY, name, chunks)
     path = join(DIRECTORY, name)
     size = disk.open(path).size()
     for bit in range(8 * size):

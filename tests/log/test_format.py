@@ -12,11 +12,12 @@ from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment
 from respkv.log.segment import segment_names
-from tests.log import format_fixture
+from tests.log import checkpoint_fixture, format_fixture
 
 FIXTURES = Path(__file__).parent / "fixtures"
 # The keyspace digest under dump format 1. A new dump format changes the digest.
 DIGEST = "ab48568d3b915248595385a222d5eeb213db242080eaaffb4c36db32765b61ff"
+CHECKPOINT_DIGEST = "6204a62b581d52fa79f75327ddd6f22796b038fea644954a151531117e0902e4"
 
 
 @pytest.fixture(name="directory")
@@ -59,6 +60,16 @@ def test_a_log_of_format_1_can_be_written_to(directory: str) -> None:
     wal.close()
 
 
+def test_a_checkpoint_of_format_2_gives_the_state_its_writer_had() -> None:
+    node = checkpoint_fixture.read()
+    keyspace = node.replica.keyspace
+    assert state_digest(keyspace).hex() == CHECKPOINT_DIGEST
+    (database,) = keyspace.databases
+    node.run(*[f"DEL {key.decode()}" for key in database.copy_keys()])  # uses hashes and weights
+    assert (database.size(), database.used_bytes()) == (0, 0)
+    node.save()
+
+
 def test_the_fixture_holds_every_type_of_record(directory: str) -> None:
     fs = RealFileSystem()
     text = "\n".join(
@@ -74,7 +85,7 @@ def test_the_fixture_holds_every_type_of_record(directory: str) -> None:
 def test_a_directory_of_a_newer_format_is_refused_as_unknown(directory: str) -> None:
     """Durability rule 10: a version never modifies a format that it does not know."""
     identity = Path(directory) / "identity"
-    line = b"respkv log format 2"
+    line = b"respkv log format 3"
     identity.write_bytes(b"%b %08x\n" % (line, crc32(line)))
     with pytest.raises(UnknownFormat, match="newer"):
         format_fixture.read(RealFileSystem(), directory)

@@ -20,7 +20,7 @@ from typing import Any, Final
 from respkv.clock import SeededRng
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
-from respkv.semantics import FUNCTIONS_SEMANTICS, SEMANTICS
+from respkv.semantics import CHECKPOINT_SEMANTICS, FUNCTIONS_SEMANTICS, SEMANTICS
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import LocalCluster, replies_of
@@ -130,7 +130,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
         with Writers(local_cluster, writers, result) as load:
             for name, source in (("up", None), ("down", released), ("up again", None)):
                 for number, node in enumerate(local_cluster.nodes, 1):
-                    if name == "down" and number == 1:  # so it loads the newer version's snapshot
+                    if number == 1 or (name, number) == ("down", 2):  # the other version loads it
                         assert node.call("SAVE") == b"OK"
                     during(result, f"stop {number}", lambda node=node: stop(node))
                     node.source = source
@@ -154,11 +154,24 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
             during(result, "enable", lambda: _enable_new_semantics(local_cluster))
             for node in local_cluster.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
+            node = local_cluster.nodes[0]
+            assert node.call("SAVE") == b"OK"
+            during(result, "stop 1", lambda: stop(node))
+            _check_refusal(released, node.directory)
+            during(result, "start 1", lambda: start(local_cluster, node, shares))
             workload.check()
             load.wait_for_all_keys()
         read_back(local_cluster, result)
         result.errors += local_cluster.errors_logged()
     return result
+
+
+def _check_refusal(released: Path, directory: Path) -> None:
+    if semantics_of(released) < CHECKPOINT_SEMANTICS:
+        words = [sys.executable, "-m", "respkv", "wal", "salvage", directory, "--accept-loss"]
+        done = subprocess.run(words, cwd=released, capture_output=True, text=True, check=False)
+        assert done.returncode == 1, done
+        assert "log format 2" in done.stderr, done
 
 
 def _enable_new_semantics(local_cluster: LocalCluster) -> None:

@@ -1,0 +1,58 @@
+"""A replay keeps its data in temporary files, whose size follows the data and not the log."""
+
+import resource
+from contextlib import closing
+
+import pytest
+
+from respkv.backup.errors import BackupError
+from respkv.backup.history.cut import cut_at_end, replay
+from respkv.backup.history.source import History, PartitionHistory
+from respkv.backup.log_range import LogRange
+from respkv.backup.scratch import Scratch
+from respkv.entry import Entry
+from respkv.wire.run import encode_command
+
+KEYS, WRITES, VALUE_BYTES = 100, 1_000, 40_000
+
+
+def write(index):
+    return b"%d" % (index % KEYS if index < KEYS else index % 50), b"%*d" % (VALUE_BYTES, index)
+
+
+def entries():
+    return (Entry(1, at + 1, 1, encode_command([b"SET", *write(at)])) for at in range(WRITES))
+
+
+def replayed(scratch):
+    partition = PartitionHistory(0, LogRange(), None, entries)
+    history = History("test", [partition], 1, 1, 0, 1, 0)
+    return replay(history, partition, cut_at_end(history), scratch)
+
+
+@pytest.fixture
+def scratch(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", None)
+    with closing(Scratch(cache_bytes=VALUE_BYTES)) as scratch:
+        yield scratch
+
+
+def test_a_long_replay_needs_little_memory_and_space_and_no_file_names(scratch, tmp_path):
+    (database,) = replayed(scratch).databases
+    assert {key: value for key, value, _ in database.iter_items()} == dict(
+        map(write, range(WRITES))
+    )
+    assert scratch.backing.budget.used_bytes < 3 * VALUE_BYTES
+    assert scratch.backing.store.disk_bytes() < 3 * KEYS * VALUE_BYTES
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_failed_write_names_the_directory_and_the_way_out(scratch, tmp_path):
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (2 << 20, limits[1]))
+    try:
+        with pytest.raises(BackupError, match=f"in {tmp_path}: .*; set TMPDIR"):
+            replayed(scratch)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
