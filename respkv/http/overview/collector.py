@@ -33,6 +33,7 @@ from respkv.http.overview.model import (
     NodeRow,
     Overview,
     PartitionRow,
+    Storage,
     TimeSeries,
 )
 from respkv.http.problems import is_denial
@@ -373,6 +374,7 @@ def _node_row(
         feed_events=known.number("feed_events"),
         feed_bytes=known.number("feed_bytes"),
         log_bytes=known.number("aof_current_size"),
+        storage=_storage(known),
         clients=known.number("connected_clients") - known.number("http_clients"),
         clock_offset_ms=clock[0] if clock else None,
         clock_error_ms=clock[1] if clock else None,
@@ -380,6 +382,12 @@ def _node_row(
         uptime_seconds=known.number("uptime_in_seconds"),
         version=known.fields.get("respkv_version", ""),
     )
+
+
+def _storage(info: NodeInfo) -> Storage | None:
+    if "cache_bytes" not in info.fields:
+        return None
+    return cast(Storage, {field: info.number(field) for field in Storage.__annotations__})
 
 
 def _state(

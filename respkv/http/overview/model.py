@@ -7,6 +7,22 @@ from typing_extensions import TypedDict  # pydantic needs this one before Python
 HISTORY_SECONDS: Final = 3600
 
 
+class Storage(TypedDict):
+    """A node's cache and files, as in `INFO storage`."""
+
+    cache_bytes: int
+    cache_limit_bytes: int
+    cache_pinned_bytes: int
+    cache_hits: int
+    cache_misses: int
+    index_bytes: int
+    disk_live_bytes: int
+    disk_total_bytes: int
+    compactions_running: int
+    compactions: int
+    compaction_copied_bytes: int
+
+
 class NodeRow(TypedDict):
     """A node. For an unreachable node, only `id`, `host`, `port` and `up` are meaningful."""
 
@@ -24,6 +40,7 @@ class NodeRow(TypedDict):
     feed_events: int
     feed_bytes: int
     log_bytes: int
+    storage: Storage | None  # null for a release before 0.4.0
     clients: int  # without the connections of HTTP processes
     clock_offset_ms: float | None  # from the median of the nodes; null with nothing to compare
     clock_error_ms: float | None  # the offset is within this much of the true one

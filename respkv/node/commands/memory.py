@@ -6,6 +6,7 @@ from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import CONNECTION, LOADING, STALE, command
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
 from respkv.node.frontend.connection import Connection
+from respkv.node.info.storage import storage_fields
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -23,8 +24,12 @@ def memory_doctor(session: Connection, argv: Argv) -> Reply:
     node = session.node
     used = node.memory.used_bytes()
     limit = node.config["maxmemory"]
+    storage = storage_fields(node)
     lines = [
         f"Data: about {used} bytes, with a peak of {node.memory.peak_bytes} bytes.",
+        f"In memory: {storage['cache_bytes']} bytes of cache (cache-memory is "
+        f"{storage['cache_limit_bytes']}), {storage['cache_pinned_bytes']} of pinned values, and "
+        f"{storage['index_bytes']} of index. The other data is on disk.",
         f"Process: {system.resident_bytes()} bytes resident, including Python and buffers.",
         f"Limit: maxmemory is {limit} bytes of data, with policy {node.config['maxmemory-policy']}."
         if limit

@@ -7,7 +7,7 @@ from respkv.system import system
 
 
 def memory_fields(node: Node) -> dict[str, object]:
-    """Return the memory section. `maxmemory` limits the estimate `used_memory`, not the RSS."""
+    """Return the memory section. `used_memory` and `maxmemory` count all data, cached or not."""
     resident, total = system.resident_bytes(), system.memory_bytes()
     memory = node.memory
     used = memory.used_bytes()

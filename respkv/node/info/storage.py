@@ -7,7 +7,9 @@ def storage_fields(node: Node) -> dict[str, object]:
     """Return the cache and the storage engine's files, summed over the local replicas."""
     budget, volume = node.runtime.storage.budget, node.runtime.storage.volume
     replicas, managers = node.replicas(), node.snapshot_managers()
-    caches = [database.cache for replica in replicas for database in replica.keyspace.databases]
+    databases = [database for replica in replicas for database in replica.keyspace.databases]
+    caches = [database.cache for database in databases]
+    access_bytes = sum([database.accesses.words.memory_bytes() for database in databases])
     lookups = budget.hits + budget.misses
     return {
         "cache_bytes": budget.used_bytes,
@@ -17,7 +19,7 @@ def storage_fields(node: Node) -> dict[str, object]:
         "cache_hits": budget.hits,
         "cache_misses": budget.misses,
         "cache_hit_rate": f"{budget.hits / lookups if lookups else 1:.4f}",
-        "index_bytes": sum([cache.table.memory_bytes() for cache in caches]),
+        "index_bytes": sum([cache.table.memory_bytes() for cache in caches]) + access_bytes,
         "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),
         "disk_total_bytes": sum([replica.store.disk_bytes() for replica in replicas]),
         "disk_written_bytes": volume.written_bytes,

@@ -85,7 +85,7 @@ export function chartSection(redraw) {
     percentiles("Read latency", "read"),
     { title: "Fsync time", unit: "mean", series: byNode("fsync_ms"), format: latency, peakMin: 0.02, whenEmpty: "No fsyncs in this range" },
     { title: "Replication lag", unit: "log entries", series: byNode("lag_entries"), format: rate, peakMin: 4, whenEmpty: "No followers in this range" },
-    { title: "Memory", unit: "used by data", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
+    { title: "Memory", unit: "all data, cached or not", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
   ];
   const card = (definition) =>
     h("div", { class: "card" }, h("header", null, h("h3", null, definition.title), h("p", { class: "hint" }, definition.unit)), historyChart(definition, redraw));

@@ -61,8 +61,9 @@ function card(node, overview, redraw) {
           ["Replicas", replicaCount(node, member)],
           [overview.is_cluster ? "Keys led" : "Keys", node.leads ? count(node.keys) : "–"],
           ["Clients", count(node.clients)],
-          ["Data memory", bytes(node.memory_bytes) + (node.memory_limit_bytes ? ` of ${bytes(node.memory_limit_bytes)}` : "")],
+          ["Data size", bytes(node.memory_bytes) + (node.memory_limit_bytes ? ` of ${bytes(node.memory_limit_bytes)}` : "")],
           ["Process memory", bytes(node.process_memory_bytes)],
+          ...(node.storage ? storageFacts(node.storage) : []),
           ["Change feed", node.feed_enabled ? `${plural(node.feed_events, "event")}, ${bytes(node.feed_bytes)}` : "off"],
           ["WAL", bytes(node.log_bytes)],
           ["Clock offset", node.clock_offset_ms === null ? "–" : `${clockOffset(node.clock_offset_ms)} ± ${latency(node.clock_error_ms)}`],
@@ -75,6 +76,18 @@ function card(node, overview, redraw) {
     memberButtons(node),
     overview.is_dev && devButtons(node),
   );
+}
+
+function storageFacts(storage) {
+  const lookups = storage.cache_hits + storage.cache_misses;
+  return [
+    ["Cache", `${bytes(storage.cache_bytes)} of ${bytes(storage.cache_limit_bytes)}`],
+    ["Cache hit rate", lookups ? `${((100 * storage.cache_hits) / lookups).toFixed(1)} %` : "–"],
+    ["Pinned values", bytes(storage.cache_pinned_bytes)],
+    ["Index memory", bytes(storage.index_bytes)],
+    ["Data files", `${bytes(storage.disk_total_bytes)}, ${bytes(storage.disk_live_bytes)} live`],
+    ["Compactions", `${count(storage.compactions)}, ${storage.compactions_running ? `${storage.compactions_running} running` : `${bytes(storage.compaction_copied_bytes)} copied`}`],
+  ];
 }
 
 function replicaCount(node, member) {
