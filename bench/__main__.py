@@ -208,8 +208,8 @@ def main() -> int:
         "--log-share",
         type=float,
         default=1,
-        help="shorten application runs: each server takes its snapshot after this share of its "
-        "default log size, such as 0.25",
+        help="shorten application runs: each server takes its snapshot after this share of "
+        "128 MiB of log (the peers: 64 MiB), such as 0.25",
     )
     parser.add_argument("--faults", type=int, default=50, help="number of faults of each kind")
     parser.add_argument(

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable
 
+from bench.elements import no_snapshots
 from bench.harness.bench import Bench
 from bench.harness.client import Client, fill, percentile, probe
 from bench.harness.driver import drive, driver_command_line
@@ -89,7 +90,7 @@ def memory_and_recovery(bench: Bench) -> list[Figure]:
     loading = Figure("loading a snapshot", "keys/s")
 
     def measure(build: Build) -> None:
-        more = ["--auto-aof-rewrite-percentage", "0"] if build.is_redis else ["--save", ""]
+        more = ["--auto-aof-rewrite-percentage", "0"] if build.is_redis else no_snapshots(build)
         with running(build, bench.scratch, "everysec", *more) as server:
             empty_bytes = server.memory_bytes()
             empty_seconds = _restart(server)

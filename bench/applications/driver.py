@@ -82,7 +82,7 @@ def flush(nodes: RespNodes) -> None:
 
 
 def scale_snapshot_threshold(nodes: RespNodes, is_redis: bool, share: float) -> None:
-    """Make the nodes take a snapshot after a share of the log size that triggers one by default."""
+    """Make the nodes take a snapshot after a share of RESPKV_THRESHOLD or PEER_THRESHOLD."""
     option, size = PEER_THRESHOLD if is_redis else RESPKV_THRESHOLD
     _send(
         [node.port for node in nodes.nodes], [[b"CONFIG", b"SET", option, b"%d" % (size * share)]]

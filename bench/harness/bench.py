@@ -23,7 +23,7 @@ class Bench:
     say: Callable[[str], None]
     workloads: Collection[str] = ()  # names of the application workloads; empty for all
     until_snapshot: bool = False  # application runs last until a snapshot, not for `seconds`
-    log_share: float = 1  # in those runs, of the log size that triggers a snapshot by default
+    log_share: float = 1  # in those runs; see `scale_snapshot_threshold`
     keys: Collection[int] = ()  # sizes for the scenarios of bench/storage; empty for their own
 
     def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:

@@ -85,7 +85,7 @@ _OPTIONS: Final = (
         "respkv-data",
         parsers.directory,
         False,
-        "data directory for the write-ahead log and snapshots",
+        "data directory for the write-ahead log and the data files",
     ),
     Option(
         "appendfsync",
@@ -316,7 +316,7 @@ _OPTIONS: Final = (
         "",
         parsers.save_points,
         True,
-        "accepted and ignored; snapshots are triggered by snapshot-log-bytes",
+        "accepted and ignored; checkpoints are triggered by snapshot-log-bytes",
         is_inert=True,
         many=True,
         adds=True,
@@ -334,7 +334,7 @@ _OPTIONS: Final = (
         "0",
         parsers.size(),
         True,
-        "memory limit for the dataset, in bytes; 0 means no limit",
+        "size limit for the dataset, cached or not, in bytes; 0 means no limit",
         is_shared=True,
     ),
     Option(

@@ -1,4 +1,4 @@
-"""Reads WAL segment files: for recovery, for salvage, and for the snapshot builder."""
+"""Reads WAL segment files, for recovery and for salvage."""
 
 import struct
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Rebuilds a replica at startup from its snapshot and its recovered WAL state."""
+"""Rebuilds a replica at startup from its checkpoint or snapshot, and its recovered WAL state."""
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import Raft

@@ -135,10 +135,6 @@ def _cluster(workload: str) -> Ratio:
     return Ratio("applications-cluster", CLUSTER.label(workload, 128))
 
 
-def _small_value(kind: str) -> list[Cell]:
-    return [Cell("small-values", f"memory of a key: {kind}", build) for build in (COMPILED, VALKEY)]
-
-
 _MILLION: Final = "1,000,000 keys and writes, {}"
 _TEN_MILLION: Final = "10,000,000 keys and writes, one node"
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
@@ -195,8 +191,6 @@ TABLES: Final = {
             "SET median, 1 client, `always`, ms": _compared(".", "SET p50, one client, always"),
             "SET p99, 1,000 clients, `everysec`, ms": _compared(".", "SET p99, 1,000 connections"),
             "start of an empty server, ms": _compared(".", "a new server's first answer after"),
-            "log replay, commands/s": _compared(".", "recovery from the log"),
-            "snapshot loading, keys/s": _compared(".", "loading a snapshot"),
         },
     ),
     "three-nodes": Table(
@@ -217,22 +211,10 @@ TABLES: Final = {
             "leader cut off from its peers": _failover("silent link cut"),
         },
     ),
-    "small-values": Table(
-        PAGE,
-        ("bytes per key", "respkv", VALKEY),
-        {
-            "32-byte string with a TTL": _small_value("string of 32 bytes with a TTL"),
-            **{
-                kind: _small_value(f"{kind} of 5 short elements")
-                for kind in ("hash", "set", "sorted set", "list")
-            },
-        },
-    ),
     "memory": Table(
         PAGE,
         ("bytes per element", *_COMPARED),
         {
-            "key with a 14-byte string": _element("key with a string"),
             "hash field": _element("hash"),
             "set member (string)": _element("set of strings"),
             "set member (integer)": _element("set of integers"),
@@ -249,16 +231,13 @@ TABLES: Final = {
             "nodes' CPU spent on `follow`, %": _backup(
                 "backup follow, {}: RESPKV.BACKUP in the nodes' CPU"
             ),
-            "`create` of 1,000,000 keys, s": _backup(f"backup create of {_MILLION}"),
-            "`restore` of them, s": _backup(f"restore of {_MILLION}"),
-            "memory of `restore`, MB": _backup(f"restore of {_MILLION}: peak memory of the tool"),
+            "`restore` of 1,000,000 keys, s": _backup(f"restore of {_MILLION}"),
         },
     ),
     "large-backup": Table(
         SIZING,
         ("standalone, 10,000,000 keys", "respkv"),
         {
-            "`create`, s": [Cell("large-backup", f"backup create of {_TEN_MILLION}")],
             "`restore`, s": [Cell("large-backup", f"restore of {_TEN_MILLION}")],
         },
     ),

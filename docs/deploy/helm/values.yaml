@@ -8,9 +8,9 @@ mode: replicated
 # The first three pods bootstrap. Further pods wait for `respkv cluster add`.
 replicas: 3
 
-# Directives of respkv, such as cluster-partitions. A change restarts the pods one at a time.
+# Directives of respkv, such as cache-memory. A change restarts the pods one at a time.
 config:
-  maxmemory: 768mb # at most 40% of the memory limit, because a snapshot needs a second copy
+  maxmemory: 768mb # of all data, also on disk. Only large values must fit in memory: see docs/sizing.md
   maxmemory-policy: noeviction
 
 # A CPU limit would pause the node, which can cause elections.

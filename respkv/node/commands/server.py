@@ -1,4 +1,4 @@
-"""Commands that act on the node: INFO, CONFIG, COMMAND, snapshots, SHUTDOWN (as in Redis 7.0)."""
+"""Commands that act on the node: INFO, CONFIG, COMMAND, SAVE, SHUTDOWN (as in Redis 7.0)."""
 
 import logging
 import time
@@ -250,14 +250,14 @@ declare_help("COMMAND", flags=CONNECTION, group="server", categories=_CATEGORIES
     arity=1, flags=_ALWAYS | FAST, group="server", categories=("admin", "dangerous"), tips=VARIES
 )
 def lastsave(session: Connection, argv: Argv) -> Reply:
-    """Return the Unix time of the last completed snapshot, or else of startup."""
+    """Return the Unix time of the last completed checkpoint, or else of startup."""
     return int(session.node.snapshots.last_time)
 
 
 @command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
 def save(session: Connection, argv: Argv) -> Reply:
-    """Take a snapshot like BGSAVE, and block this client until it ends; others are still served."""
-    if session.node.snapshots.is_requested:  # an automatic snapshot is awaited instead
+    """Take a checkpoint like BGSAVE, and block only this client until it ends."""
+    if session.node.snapshots.is_requested:  # an automatic checkpoint is awaited instead
         raise CommandError(b"ERR Background save already in progress")
     session.wait()
 
@@ -272,7 +272,7 @@ def save(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING, group="server")
 def bgsave(session: Connection, argv: Argv) -> Reply:
-    """Start a snapshot in a child process; SCHEDULE queues it behind a log compaction."""
+    """Start a checkpoint in the background; SCHEDULE queues it behind a log compaction."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
     snapshots = session.node.snapshots

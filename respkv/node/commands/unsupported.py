@@ -35,7 +35,7 @@ _MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or fun
 
 @command(arity=1, flags=_CHANGES, group="server")
 def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
-    """Take a snapshot, which makes the log before it obsolete."""
+    """Take a checkpoint, which makes the log before it obsolete."""
     snapshots = session.node.snapshots
     if snapshots.cause == REWRITE:
         raise CommandError(b"ERR Background append only file rewriting already in progress")
