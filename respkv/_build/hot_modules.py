@@ -10,7 +10,11 @@ EACH_COMMAND = {  # compiled with optimization
     "commands/generic/": ("once",),
     "keyspace/": (
         *("command_stats", "database", "expires", "keyspace", "lru_lfu"),
-        *("context", "counters", "local",),
+        *(
+            "context",
+            "counters",
+            "local",
+        ),
     ),
     "keyspace/cache/": ("cache", "value_records"),
     "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
@@ -19,12 +23,12 @@ EACH_COMMAND = {  # compiled with optimization
     "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),
-    "node/frontend/": ("connection", "dispatch", "multi", "once", "once_pipeline"),
+    "node/frontend/": ("connection", "dispatch", "multi", "once", "once_pipeline", "prefetch"),
     "node/runtime/": ("asyncio_runtime",),
-    "replica/": ("batch", "client"),
+    "replica/": ("batch", "client", "prefetch"),
     "replica/apply/": ("replay", "transaction"),
     "replica/core/": ("base", "execution", "proposal_queue", "reads", "writes"),
-    "storage/": ("records", "table", "volume", "word_array"),
+    "storage/": ("prefetch", "records", "table", "volume", "word_array"),
     "wire/": ("digits", "reply", "request", "run", "scan", "split"),
 }
 OTHERS = {

@@ -57,7 +57,8 @@ class FullDisk:
         self.unlock = disk.unlock
         self.names = disk.names
         self.read_disk = disk.read_disk
-        self.is_cached = disk.is_cached
+        self.read_cached = disk.read_cached
+        self.advise_random = disk.advise_random
         self.share = disk.share
         self.machine_start = disk.machine_start
         self.rename = disk.rename

@@ -12,6 +12,7 @@ from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import Container, Value
+from respkv.storage.prefetch import Probe
 from respkv.storage.table import Table
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
@@ -84,6 +85,22 @@ class Database:
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position below `size()`."""
         return self.cache.item_at(position)
+
+    def probe_key(self, key: bytes, probe: Probe) -> None:
+        """Probe the record that a lookup of `key` would read, if any."""
+        cache = self.cache
+        if cache.is_complete() or cache.table.is_dropped:
+            return
+        cached = cache.by_key.get(key)
+        if cached is not None:
+            cached.is_used = True  # so that it is still cached at the lookup
+        elif address := cache.table.likely_address(key):
+            probe.add(cache.table.records, address)
+
+    def probe_position(self, position: int, probe: Probe) -> None:
+        """Like `probe_key`, for a position below `size()`."""
+        if position not in self.cache.by_position:
+            probe.add(self.cache.table.records, self.cache.table.address(position))
 
     def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
         """Return a new list of the keys at `start` <= position < `end`."""

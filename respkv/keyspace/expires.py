@@ -139,19 +139,38 @@ class Deadlines:
     def earliest(self, count: int) -> list[int]:
         """Return `count` positions of the earliest buckets, or all if there are fewer."""
         found: list[int] = []
+        for window in self._ascending_windows():
+            if len(found) >= count:
+                break
+            found += self._first_positions(self._buckets[window], count - len(found))
+        return found
+
+    def next_swept(self, now_ms: int, count: int) -> list[int]:
+        """Return the first `count` positions that a sweep at this time would remove, or fewer."""
+        found: list[int] = []
+        for window in self._ascending_windows():
+            if len(found) >= count or window_end_ms(window) >= now_ms:
+                break
+            position = self.last_position(window)
+            size = int(self._ends.get(self._buckets[window] + COUNT))
+            for _ in range(min(size, count - len(found))):
+                found.append(position)
+                position = self._records.get(RECORD_WORDS * position + BEFORE)
+        return found
+
+    def _ascending_windows(self) -> Iterator[int]:
         windows = self._windows
         # Read the heap's smallest numbers without popping: a child is never below its parent.
         frontier = [(windows[0], 0)] if windows else []
         seen = -1
-        while frontier and len(found) < count:
+        while frontier:
             window, at = heappop(frontier)
             for child in (2 * at + 1, 2 * at + 2):
                 if child < len(windows):
                     heappush(frontier, (windows[child], child))
             if window != seen and window in self._buckets:
-                found += self._first_positions(self._buckets[window], count - len(found))
+                yield window
             seen = window
-        return found
 
     def sample(self, count: int, from_each: int, rng: Rng) -> list[int]:
         """Return about `count` positions from random buckets, at most `from_each` of one bucket."""

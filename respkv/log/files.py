@@ -101,8 +101,12 @@ class FileSystem(Protocol):
         """
         ...
 
-    def is_cached(self, file: File, offset: int, size: int) -> bool:
-        """Return False if reading these bytes is known to wait for the device."""
+    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
+        """Like `File.read_at`, but return None rather than wait for the device."""
+        ...
+
+    def advise_random(self, file: File) -> None:
+        """Turn readahead off for an open file."""
         ...
 
     def share(self, path: str, size: int) -> memoryview:

@@ -161,9 +161,13 @@ class RealFileSystem:
         finally:
             file.close()
 
-    def is_cached(self, file: File, offset: int, size: int) -> bool:
-        """Return False if reading these bytes is known to wait for the device."""
-        return system.is_cached(file.fd, size, offset)
+    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
+        """Like `File.read_at`, but return None rather than wait for the device."""
+        return system.read_cached(file.fd, size, offset)
+
+    def advise_random(self, file: File) -> None:
+        """Turn readahead off for an open file."""
+        system.advise_random(file.fd)
 
     def share(self, path: str, size: int) -> memoryview:
         """Create a file and return a shared memory mapping of it.

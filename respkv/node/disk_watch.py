@@ -1,6 +1,6 @@
-"""Detects an fsync of the WAL that does not return, and takes the node out of service meanwhile.
+"""Detects an fsync or a read that does not return, and takes the node out of service meanwhile.
 
-The node still sends heartbeats, so no peer would notice. An inline fsync needs no monitoring: if
+The node still sends heartbeats, so no peer would notice. An inline call needs no monitoring: if
 the event loop hangs in it, the node falls silent, and its peers elect another leader.
 """
 
@@ -14,30 +14,37 @@ STALLED_ERROR: Final = b"MASTERDOWN The disk of this node does not respond: use 
 
 
 class DiskWatch:
-    """Reports the disk as stalled while one fsync has been pending for two election timeouts."""
+    """Reports the disk as stalled while one fsync or prefetch is pending for two election timeouts."""
 
     def __init__(self, node: Node) -> None:
         self.is_stalled = False
         self._node = node
         self._lsn = 0  # the LSN that the pending fsync covers
         self._pending_ms = 0  # counted in ticks, so that a pause of the process is no stall
+        self._read: object = None  # the oldest one that is pending
+        self._read_ms = 0
 
     def tick(self) -> None:
-        """Check the pending fsync. Called once per heartbeat interval."""
+        """Check the pending calls. Called once per heartbeat interval."""
         node = self._node
         lsn = node.runtime.log_writer.syncing_lsn
         self._pending_ms = self._pending_ms + TICK_MS if lsn and lsn == self._lsn else 0
         self._lsn = lsn
+        read = node.runtime.storage.prefetcher.oldest_read()
+        self._read_ms = self._read_ms + TICK_MS if read is not None and read == self._read else 0
+        self._read = read
+        pending_ms, call = max(
+            (0 if node.runtime.wal.full else self._pending_ms, "an fsync of the log"),
+            (self._read_ms, "a read of a record file"),
+        )
         limit_ms = 2 * node.config["cluster-election-timeout-ms"]
-        self.is_stalled = self._pending_ms >= limit_ms and not node.runtime.wal.full
+        self.is_stalled = pending_ms >= limit_ms
         if self.is_stalled:
-            message = (
-                f"an fsync of the log has taken {self._pending_ms / 1000:.1f} s: check the disk"
-            )
+            message = f"{call} has taken {pending_ms / 1000:.1f} s: check the disk"
             node.alarms.set(ALARM, message, blocks_serving=True)
         else:
             node.alarms.clear(ALARM)
-        is_hold_over = self._pending_ms >= limit_ms + node.config["cluster-hold-ms"]
+        is_hold_over = pending_ms >= limit_ms + node.config["cluster-hold-ms"]
         for replica in node.replicas():
             if self.is_stalled and not replica.leads:
                 # Without acknowledgements the leader stops sending entries, so nothing is applied.
@@ -46,3 +53,6 @@ class DiskWatch:
                     replica.leave()
             elif replica.refusals.busy == STALLED_ERROR:
                 replica.refusals.refuse_all(b"")
+        if self.is_stalled and not any(replica.leads for replica in node.replicas()):
+            for client in list(node.clients.values()):
+                client.end_prefetch()  # its requests are refused or redirected, without a read

@@ -18,6 +18,7 @@ class LogClient:
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
+        self.is_dropped = False  # see `LogWriter.drop`
         self.is_touched = False  # `flush` will be called when the turn ends
 
     def flush(self) -> None:
@@ -147,6 +148,7 @@ class LogWriter:
             if replica in touched:
                 touched.remove(replica)
         replica.is_touched = False
+        replica.is_dropped = True
         self._wal.drop_partition(replica.partition)
         self._has_records = True
         self._collected.then.append(then)

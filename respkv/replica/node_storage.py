@@ -8,6 +8,7 @@ from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.directory import CHECKPOINTS_VERSION, write_identity
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 
 SHRUNK_BYTES_MAX: Final = 2 << 20  # evicting this much takes about 10 ms
@@ -21,6 +22,8 @@ class NodeStorage:
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.volume = Volume(fs, directory)
+        self.volume.reads_ahead = False
+        self.prefetcher = Prefetcher(self.volume)
         self.budget = CacheBudget(0)
         # Whether the log is still short enough to be kept for followers that need it.
         self.waits_for_silent = False

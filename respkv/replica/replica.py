@@ -9,6 +9,7 @@ Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush`
 
 from collections import deque
 from collections.abc import Callable
+from itertools import islice
 from typing import Final
 
 from respkv.commands.table import Command, resolve_logged
@@ -27,7 +28,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
 from respkv.replica.apply.poison_entries import PoisonEntries
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.apply.replay import apply_entry, parse_entry
 from respkv.replica.apply.speculative_run import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
@@ -37,11 +38,13 @@ from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.writes import WritePath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.prefetch import CommandProbe, PrefetchWait, look_ahead, probe_entry
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
 from respkv.replica.runtime import Peers, Runtime
 from respkv.scripts.preemption import Run
 from respkv.storage.store import Store
 from respkv.wire.run import Argv, encode_command
+from respkv.wire.run import Run as CommandRun
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
@@ -77,6 +80,9 @@ class Replica(WritePath):
         self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
+        self._probed_index = 0  # the entries up to here need no further probe
+        self._entry_wait = PrefetchWait(runtime)
+        self._script_wait = PrefetchWait(runtime)
         self.poison = PoisonEntries(partition, raft)
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
@@ -272,7 +278,7 @@ class Replica(WritePath):
         """
         if self.leading_term and self.sweeps and not self.is_script_running():
             now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
-            self._expirer.sweep(self, now_ms)
+            self._expirer.sweep(self, now_ms, self._sweep_prefetched)
 
     # --- as the router of a node with one partition; `ClusterRouter` has the same methods ------
 
@@ -414,6 +420,8 @@ class Replica(WritePath):
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
         if batch.is_speculative:
+            if batch.origin is not None and not batch.is_probed and self._may_speculate():
+                self._probe_forwarded(batch)
             if not (self._may_speculate() and self._executor.announce(self, batch)):
                 return False
             self._reads_without_quorum = False
@@ -460,7 +468,15 @@ class Replica(WritePath):
             and self.log_clock.is_set
             and not self.raft.is_transferring
             and self.applied_index == self.raft.last_index
+            and not self._script_wait.is_waiting
         )
+
+    def _probe_forwarded(self, batch: Batch) -> None:
+        batch.is_probed = True
+        if self.runtime.storage.budget.is_partial:
+            probe = CommandProbe(self.keyspace.databases, 0)
+            probe.add_items(batch.items)
+            self._script_wait.begin(probe, self._prefetched)
 
     def _lose_state(self) -> None:
         """Discard a speculative run whose entry was overwritten: the keyspace is now wrong."""
@@ -507,6 +523,9 @@ class Replica(WritePath):
             if not self._committed:
                 applied_commands += self._load_committed()
             entry = self._committed[0]
+            runs = self._probe(entry) if self._needs_probe(entry) else None
+            if self._entry_wait.is_waiting:
+                return
             if self.raft.voids or entry.index == self.poison.halted_before:
                 allowed = self.poison.allowed(entry)
                 if allowed is None:
@@ -519,12 +538,41 @@ class Replica(WritePath):
             self._committed.popleft()
             marks = self.poison.marks
             marks[APPLYING] = entry.index
-            applied_commands += self._apply(entry)
+            applied_commands += self._apply(entry, runs)
             marks[APPLIED] = entry.index
             if self.after_entry is not None:
                 self.after_entry()
             while self._when_applied and self._when_applied[0][0] <= entry.index:
                 self._when_applied.pop(0)[1]()
+
+    def _needs_probe(self, entry: Entry) -> bool:
+        """A leader has probed its own commands before it logged them."""
+        if not self.runtime.storage.budget.is_partial or entry.index <= self._probed_index:
+            return False
+        return not (
+            (entry.term == self.leading_term and entry.kind == COMMANDS)
+            or self.speculative_run is not None
+            or self._entry_wait.is_waiting
+            or entry.index == self.poison.halted_before
+            or entry.index in self.raft.voids
+        )
+
+    def _probe(self, entry: Entry) -> list[CommandRun] | None:
+        """Start to wait for the cold records of the next entry, if any; return its commands."""
+        runs = parse_entry(entry)
+        probe = probe_entry(self.keyspace, entry, runs or [])
+        if probe.cold:
+            self._probed_index = entry.index + look_ahead(probe, islice(self._committed, 1, None))
+            self._entry_wait.begin(probe, self._prefetched)
+        return runs
+
+    def _prefetched(self) -> None:
+        if not self.is_dropped:
+            self.log_writer.touch(self)
+
+    def _sweep_prefetched(self) -> None:
+        if not self.is_dropped:
+            self.sweep()
 
     def call_when_applied(self, index: int, call: Callable[[], None]) -> None:
         """Invoke `call` between the committed entry `index` and the next; indexes must ascend."""
@@ -544,7 +592,7 @@ class Replica(WritePath):
         self._committed.extend(stored)
         return DISK_READ_COMMANDS
 
-    def _apply(self, entry: Entry) -> int:
+    def _apply(self, entry: Entry, runs: list[CommandRun] | None) -> int:
         """Apply one committed entry and answer its clients; return its cost, in commands."""
         if entry.index != self.applied_index + 1:
             raise InvariantViolation(f"applying {entry.index} on top of {self.applied_index}")
@@ -562,12 +610,12 @@ class Replica(WritePath):
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch is None or batch.origin is not None:
-            apply_entry(self.keyspace, entry, self.script_marks)
+            apply_entry(self.keyspace, entry, self.script_marks, runs)
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch.results is not None and batch.is_speculative:
             self.notify_changes(None)  # stale reads are tracked before the entry's changes count
-            apply_entry(self.keyspace, entry, self.script_marks)
+            apply_entry(self.keyspace, entry, self.script_marks, runs)
             outcomes = self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
         else:
             self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
@@ -819,6 +867,7 @@ class Replica(WritePath):
         self.applied_index, self.applied_term = index, term
         self.read_queue.forget_served()
         self._committed.clear()
+        self._probed_index = 0
         self.poison.moved_to(index)
         self.poison.marks[DIVERGED] = 0
         self.lost_state = self.raft.lost_state = False

@@ -15,6 +15,7 @@ from respkv.replica.node_storage import NodeStorage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
+from respkv.storage.prefetch import Probe
 
 
 class Notifier(Protocol):
@@ -60,6 +61,10 @@ class Runtime(Clock):
     ) -> None:
         """Run a call that waits for the disk on a thread, and pass its error to `then` later."""
         raise NotImplementedError
+
+    def prefetch(self, probe: Probe, then: Callable[[], None]) -> None:
+        """Have threads read the cold records of a probe, and call `then` afterwards."""
+        self.storage.prefetcher.read(probe, self.run_blocking, then)
 
     def replies_ready(self, client: Client) -> None:
         """Send `client.replies` before the turn ends."""

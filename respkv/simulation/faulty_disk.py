@@ -169,9 +169,12 @@ class FaultyDisk:
         self.open(path).datasync()
         return bytes(self._names[path].durable)
 
-    def is_cached(self, file: File, offset: int, size: int) -> bool:
-        """Decide at random whether a read would wait for the device."""
-        return self.rng.below(4) > 0
+    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
+        """Read, or decide at random that the read would wait for the device."""
+        return file.read_at(offset, size) if self.rng.below(4) else None
+
+    def advise_random(self, file: File) -> None:
+        """Do nothing: this disk has no readahead."""
 
     def share(self, path: str, size: int) -> memoryview:
         """Create a file and return a view of it, like a shared mapping that is never synced."""

@@ -7,7 +7,8 @@ record is padded to whole blocks, which the code then counts; the padding ends w
 
 from collections.abc import Callable
 from contextlib import closing, suppress
-from functools import partial
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from xxhash import xxh32_digest
@@ -29,6 +30,10 @@ LONG_BYTES: Final = 1 << (SIZE_BITS - 1)
 BLOCK_BYTES: Final = 4_096
 CHECKSUM_BYTES: Final = 4
 FILE_SHARE: Final = 16  # a new file may grow to this fraction of all
+FETCHED_BYTES_MAX: Final = 4 << 20
+FETCHED_OVERHEAD_BYTES: Final = 128
+RANGE_BYTES_MAX: Final = 256 << 10
+FileRange = tuple[str, int, int]  # a file's name, the start and the end
 _checksum: Final[Callable[[bytes, int], bytes]] = xxh32_digest
 
 
@@ -56,6 +61,8 @@ class RecordFile:
         self.written = size
         self.synced = size
         self.buffer = bytearray()
+        self.volume.record_files += 1
+        self._fetched_base: int = self.volume.record_files << OFFSET_BITS  # slots are reused
 
     def read(self, address: int) -> bytes:
         """Return the body of a record.
@@ -67,6 +74,9 @@ class RecordFile:
         if offset >= self.written:
             start = offset - self.written
             record = bytes(self.buffer[start : start + size])
+        elif (fetched := self.volume.fetched.pop(self._fetched_base + offset, None)) is not None:
+            record = fetched
+            self.volume.fetched_bytes -= size + FETCHED_OVERHEAD_BYTES
         else:
             try:
                 record = self.volume.file(self.name).read_at(offset, size)
@@ -79,16 +89,27 @@ class RecordFile:
             return body[: -int.from_bytes(body[-2:], "little")]
         return body
 
+    def fetch(self, address: int) -> bool:
+        """Keep a record for the next `read`; return False if that would wait for the device."""
+        offset, size, volume = int(offset_at(address)), int(size_at(address)), self.volume
+        if offset >= self.written:
+            return True
+        try:
+            record = volume.fs.read_cached(volume.file(self.name), offset, size)
+        except OSError:
+            return True  # the read reports it
+        if record is None:
+            return False
+        if volume.fetched_bytes > FETCHED_BYTES_MAX:
+            volume.fetched.clear()
+            volume.fetched_bytes = 0
+        volume.fetched[self._fetched_base + offset] = record
+        volume.fetched_bytes += size + FETCHED_OVERHEAD_BYTES
+        return True
+
     def is_cold(self, address: int) -> bool:
         """Return whether reading a record would wait for the device."""
-        offset = int(offset_at(address))
-        if offset >= self.written:
-            return False
-        try:
-            file = self.volume.file(self.name)
-        except OSError:
-            return False  # the read reports it
-        return not self.volume.fs.is_cached(file, offset, int(size_at(address)))
+        return not self.fetch(address)
 
     def write(self) -> None:
         """Write the buffer, or raise OSError and keep it."""
@@ -179,10 +200,8 @@ class Records:
     def prefetcher(self, addresses: list[int]) -> Callable[[], None]:
         """Return a call, for any thread, that brings some records into the page cache."""
         assert self._file_set is not None
-        by_file: dict[str, list[int]] = {}
-        for address in sorted(addresses):
-            by_file.setdefault(self.file_at(address).name, []).append(address)
-        return partial(_prefetch, self._file_set.volume, by_file)
+        ranges = ranges_of([(self.file_at(address).name, address) for address in addresses])
+        return RangeReader(self._file_set.volume, ranges).run
 
     def _begin_file(self) -> RecordFile:
         file_set = self._file_set
@@ -207,9 +226,35 @@ class Records:
                 file.volume.failure = error.with_traceback(None)
 
 
-def _prefetch(volume: Volume, by_file: dict[str, list[int]]) -> None:
-    for name, addresses in by_file.items():
-        # The file may be gone by now. Otherwise the real read reports the error.
-        with suppress(OSError), closing(volume.fs.open(volume.path(name))) as file:
-            for address in addresses:
-                file.read_at(offset_at(address), size_at(address))
+def ranges_of(records: list[tuple[str, int]]) -> list[FileRange]:
+    """Return the reads for these file names and addresses; neighbouring records share one."""
+    ranges: list[FileRange] = []
+    for name, address in sorted(records):
+        start = int(offset_at(address))
+        end = start + int(size_at(address))
+        if ranges and ranges[-1][0] == name:
+            _, last_start, last_end = ranges[-1]
+            if start <= last_end + BLOCK_BYTES and end <= last_start + RANGE_BYTES_MAX:
+                start = ranges.pop()[1]
+        ranges.append((name, start, end))
+    return ranges
+
+
+class RangeReader:
+    """Brings parts of files into the page cache."""
+
+    def __init__(self, volume: Volume, ranges: list[FileRange]) -> None:
+        self.ranges = ranges
+        self.done = 0  # reads that have returned
+        self._volume = volume
+
+    def run(self) -> None:
+        """Read them, on any thread."""
+        fs = self._volume.fs
+        for name, ranges in groupby(self.ranges, itemgetter(0)):
+            # The file may be gone by now. Otherwise the real read reports the error.
+            with suppress(OSError), closing(fs.open(self._volume.path(name))) as file:
+                fs.advise_random(file)
+                for _, start, end in ranges:
+                    file.read_at(start, end - start)
+                    self.done += 1

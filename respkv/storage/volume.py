@@ -32,6 +32,11 @@ class Volume:
         self.written_bytes = 0
         self.compactions = 0
         self.compacted_bytes = 0
+        self.reads_ahead = True  # off where records are read at random
+        # Records that a probe has read, for the read that follows; see `RecordFile.fetch`.
+        self.fetched: dict[int, bytes] = {}
+        self.fetched_bytes = 0
+        self.record_files = 0  # counts the `RecordFile` objects
         self._open: dict[str, File] = {}
 
     def path(self, name: str) -> str:
@@ -45,6 +50,8 @@ class Volume:
             if len(self._open) >= self.open_files_max:
                 self.close(next(iter(self._open)))
             file = self._open[name] = self.fs.open(self.path(name), create)
+            if not self.reads_ahead:
+                self.fs.advise_random(file)
         return file
 
     def close(self, name: str) -> None:

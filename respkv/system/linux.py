@@ -1,6 +1,7 @@
 """Linux, the platform for production."""
 
 import ctypes
+import errno
 import fcntl
 import locale
 import os
@@ -21,6 +22,7 @@ from respkv.system.portable import IDLE_NICENESS
 from respkv.system.posix import Posix
 
 _PR_SET_PDEATHSIG: Final = 1
+_UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EPERM)
 _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
 
 
@@ -29,6 +31,7 @@ class Linux(Posix):
 
     direct_flag = os.O_DIRECT
     has_sync_process = True
+    _has_nowait = hasattr(os, "RWF_NOWAIT")
 
     def allocate(self, fd: int, size: int) -> None:
         os.posix_fallocate(fd, 0, size)
@@ -36,11 +39,21 @@ class Linux(Posix):
     def datasync(self, fd: int) -> None:
         os.fdatasync(fd)
 
-    def is_cached(self, fd: int, size: int, offset: int) -> bool:
-        try:
-            return os.preadv(fd, [bytearray(size)], offset, os.RWF_NOWAIT) == size
-        except OSError as error:  # not every file system supports the flag
-            return not isinstance(error, BlockingIOError)
+    def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
+        if self._has_nowait:
+            buffer = bytearray(size)
+            try:
+                count = os.preadv(fd, (buffer,), offset, os.RWF_NOWAIT)
+                return bytes(buffer) if count == size else None
+            except OSError as error:
+                if error.errno not in _UNSUPPORTED:
+                    return None
+                self._has_nowait = False  # a server has one directory
+        return super().read_cached(fd, size, offset)
+
+    def advise_random(self, fd: int) -> None:
+        with suppress(OSError):
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
 
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)

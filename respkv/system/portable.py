@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 
 SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
 IDLE_NICENESS: Final = 20  # this niceness selects idle scheduling, where available
+CACHED_READ_SECONDS: Final = 0.000_05
+CACHED_BYTES_PER_SECOND: Final = 500e6
+SLOW_READ_SHARE: Final = 20  # timed reads wait for the device for 1/20 of the time at most
 
 
 class System(ABC):
@@ -24,6 +27,7 @@ class System(ABC):
     has_unix_sockets = False
     sockets_are_files = False  # `os.write` accepts socket descriptors
     sighup = 0  # the signal number of SIGHUP; 0: not available
+    _slow_reads_until = 0.0
 
     # --- files -------------------------------------------------------------------------------
 
@@ -55,9 +59,22 @@ class System(ABC):
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 
-    def is_cached(self, fd: int, size: int, offset: int) -> bool:
-        """Return False if reading these bytes is known to wait for the device."""
-        return True
+    def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
+        """Return these bytes, or None if reading them would wait for the device.
+
+        A system that cannot tell times the read. After a slow one, all count as slow for a while.
+        """
+        began = time.perf_counter()
+        if began < self._slow_reads_until:
+            return None
+        data = self.read_at(fd, size, offset)
+        seconds = time.perf_counter() - began
+        if seconds > CACHED_READ_SECONDS + size / CACHED_BYTES_PER_SECOND:
+            self._slow_reads_until = began + seconds * SLOW_READ_SHARE
+        return data
+
+    def advise_random(self, fd: int) -> None:
+        """Turn readahead off for a descriptor; the system may ignore this."""
 
     def drop_page_cache(self, fd: int) -> None:
         """Drop a file's pages from the page cache; the system may ignore this."""

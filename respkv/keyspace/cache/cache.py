@@ -67,6 +67,7 @@ class CacheBudget:
         self.used_bytes = 0
         self.hits = 0
         self.misses = 0  # lookups that have read a record
+        self.is_partial = False  # some key has been outside its cache, so commands are probed
         self.caches: list[Cache] = []
         self._hand = 0
 
@@ -196,6 +197,7 @@ class Cache:
         """Count keys that are in the table, and not cached."""
         self.stored_bytes += size
         self._cold_bytes += size
+        self.budget.is_partial |= self.table.count > 0
 
     def will_change(self, cached: CachedKey) -> None:
         """Mark a value as dirty, before it changes; unnecessary if `dirty_in` is the `epoch`."""
@@ -296,6 +298,7 @@ class Cache:
                         continue
                 self._write(cached)
             self._cold_bytes += cached.stored_size
+            budget.is_partial = True
             self._forget(cached)
         return True
 

@@ -157,6 +157,9 @@ class Session(Client):
         """Run the suspended requests, until one of them suspends the connection again."""
         raise NotImplementedError
 
+    def end_prefetch(self) -> None:
+        """Run the requests that wait for cold records, if there are any."""
+
     @property
     def is_waiting(self) -> bool:
         """Whether requests are suspended until `resume`."""

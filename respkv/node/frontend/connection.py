@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from respkv.cluster.redirect import ClientEndpoint
@@ -12,6 +13,7 @@ from respkv.network.addresses import is_loopback_client, keep_alive, local_addre
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.dispatch import Dispatcher, last_write_in
+from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
@@ -41,6 +43,7 @@ UNANSWERED_BYTES_MAX: Final = 4 << 20
 # Reasons to pause reading: too many requests are unanswered, or the backlog has not run yet.
 ANSWERS: Final = "answers"
 BACKLOG: Final = "backlog"
+RECORDS: Final = "records"  # there is a backlog behind requests that wait for the device
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
 # A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
@@ -70,6 +73,7 @@ class Connection(Dispatcher):
         self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
         self._read_pause_reasons: set[str] = set()  # why reading is paused: ANSWERS, BACKLOG
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
+        self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._when_answered: Callable[[], None] | None = None
 
@@ -115,6 +119,8 @@ class Connection(Dispatcher):
         self.last_input = self.node.turn_time
         self._backlog.add(data)
         self._check_input()
+        if self._prefetching is not None:
+            self._pause_reading(RECORDS)
 
     def _check_input(self) -> None:
         """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
@@ -136,6 +142,8 @@ class Connection(Dispatcher):
         self.last_input = node.turn_time
         runs = parser.feed(data)
         while runs:
+            if runtime.storage.budget.is_partial and self.authenticated and self._waiting is None:
+                self._prefetch(runs)
             last_write = -1 if node.cluster is None else last_write_in(runs)
             for position, (argvs, raw) in enumerate(runs):
                 if self._waiting is not None:
@@ -157,7 +165,7 @@ class Connection(Dispatcher):
         elif parser.buffered_bytes:
             self._check_input()
         self._unanswered_bytes += len(data)
-        if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
+        if self._unanswered_bytes > UNANSWERED_BYTES_MAX and self._prefetching is None:
             self._apply_backpressure()
         runtime.current_client = None
         if not self.replies:
@@ -166,6 +174,32 @@ class Connection(Dispatcher):
             runtime.input_partly_answered(self)
         else:
             runtime.input_answered(self)
+
+    def _prefetch(self, runs: list[Run]) -> None:
+        """Suspend the connection if these requests would read cold records."""
+        probe = probe_requests(self.node.router, self, runs)
+        if probe.cold:
+            self.wait()
+            self._prefetching = self._waiting
+            if self._backlog.size:
+                self._pause_reading(RECORDS)
+            self.node.runtime.prefetch(probe, partial(self._prefetched, self._waiting))
+
+    def _prefetched(self, runs: list[Run] | None) -> None:
+        if runs is self._prefetching:
+            self.end_prefetch()
+
+    def end_prefetch(self) -> None:
+        """Run the requests that wait for cold records, if there are any."""
+        runs, self._prefetching = self._prefetching, None
+        if runs is None:
+            return
+        if runs is self._waiting:
+            self.resume()
+        if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
+            self._apply_backpressure()
+        if RECORDS in self._read_pause_reasons:
+            self._resume_reading(RECORDS)
 
     def _apply_backpressure(self) -> None:
         """Pause reading until the commands in flight have been answered."""

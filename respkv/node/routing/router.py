@@ -396,6 +396,10 @@ class ClusterRouter:
                 return replica
         return None
 
+    def replica_of(self, slot: int) -> Replica | None:
+        """Return the local replica of a slot, in any role, or None."""
+        return self.replicas.get(self._partition_of_slot[slot])
+
     def _leading(self, slot: int) -> Replica | None:
         """Return the local replica that leads a slot, or None."""
         replica = self.replicas.get(self._partition_of_slot[slot])

@@ -5,6 +5,7 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final
 
@@ -18,10 +19,12 @@ from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps, failure_of
+from respkv.storage.prefetch import THREADS_MAX
 from respkv.system import system
 
 SLICE_SECONDS: Final = 0.005  # time per turn for incremental work
 SLICE_MS: Final = 5
+BACKGROUND_THREADS: Final = 6  # that prefetching leaves to checkpoints and compaction
 # A small batch is synced inline while at least 8 of 9 syncs are faster than this, since the sync
 # process adds about 100 us. Slower syncs go to that process, and the loop reads requests meanwhile.
 QUICK_SYNC_SECONDS: Final = 0.001
@@ -56,6 +59,7 @@ class NodeRuntime(Runtime):
         self._steps: deque[Steps[None]] = deque()
         self._turn_requested = False
         self._in_turn = False
+        self._threads = ThreadPoolExecutor(THREADS_MAX + BACKGROUND_THREADS)
         self.blocking_calls = 0  # that threads are running
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
@@ -166,7 +170,7 @@ class NodeRuntime(Runtime):
     ) -> None:
         """Run a call on a thread, and pass its error to `then` on the event loop."""
         self.blocking_calls += 1
-        future = self._loop.run_in_executor(None, failure_of, call)
+        future = self._loop.run_in_executor(self._threads, failure_of, call)
         future.add_done_callback(partial(self._blocking_ended, then))
 
     def _blocking_ended(self, then: Callable[[OSError | None], None], future: Any) -> None:

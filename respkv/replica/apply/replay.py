@@ -28,8 +28,26 @@ from respkv.wire.run import Run
 _handlers: Final[dict[bytes, Handler]] = {}
 
 
-def apply_entry(keyspace: Keyspace, entry: Entry, marks: ScriptMarks | None = None) -> None:
+def parse_entry(entry: Entry) -> list[Run] | None:
+    """Return the commands of an entry; None if its payload is not RESP."""
+    if entry.kind not in (COMMANDS, FORWARDED) or not entry.payload:
+        return []
+    payload = commands_of(entry)
+    # The current request size limit does not apply: the entry may predate a lower limit.
+    parser = RequestParser(len(payload))
+    runs = parser.feed_logged(payload)
+    return None if parser.error is not None or parser.buffered_bytes else runs
+
+
+def apply_entry(
+    keyspace: Keyspace,
+    entry: Entry,
+    marks: ScriptMarks | None = None,
+    runs: list[Run] | None = None,
+) -> None:
     """Apply one committed entry; `marks` record which of its scripts is running.
+
+    A caller that has the result of `parse_entry` passes it as `runs`.
 
     Raises:
         InvariantViolation: neither this version nor an older one writes such an entry.
@@ -37,19 +55,16 @@ def apply_entry(keyspace: Keyspace, entry: Entry, marks: ScriptMarks | None = No
     if entry.semantics > SEMANTICS:
         raise InvariantViolation(f"{entry} was written by a newer version")
     keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
-    if entry.kind == COMMANDS:
-        if entry.payload:
-            _replay(keyspace, entry, entry.payload, marks)
-    elif entry.kind == FORWARDED:
-        _replay(keyspace, entry, commands_of(entry), marks)
+    runs = runs or parse_entry(entry)
+    if runs is None:
+        raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
+    if runs:
+        _replay(keyspace, entry, runs, marks)
 
 
-def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks | None) -> None:
-    # The current request size limit does not apply: the entry may predate a lower limit.
-    parser = RequestParser(len(payload))
-    all_runs = parser.feed_logged(payload)
-    if parser.error is not None or parser.buffered_bytes:
-        raise InvariantViolation(f"an entry's payload is not RESP: {payload[:64]!r}")
+def _replay(
+    keyspace: Keyspace, entry: Entry, all_runs: list[Run], marks: ScriptMarks | None
+) -> None:
     runs = iter(all_runs)
     db, principal = 0, NODE
     ready = keyspace.blocked.ready

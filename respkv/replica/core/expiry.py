@@ -4,10 +4,12 @@ Only an entry removes anything, and only what has expired by its time. So each r
 event exactly once, however often, and by whichever node, the removal is requested.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from respkv.replica.core.base import ReplicaBase, internal_command
+from respkv.replica.prefetch import CommandProbe, PrefetchWait
+from respkv.replica.runtime import Runtime
 from respkv.semantics import PROMPT_EXPIRY_SEMANTICS
 
 SWEEP_KEYS: Final = 500  # expired keys removed per entry: 1 to 2 ms to apply
@@ -17,18 +19,20 @@ NAMED_BYTES_MAX: Final = 4_096  # a longer key is not copied into the log, but l
 class Expirer:
     """Has at most one sweep in flight, and one removal of what reads have found expired."""
 
-    def __init__(self) -> None:
+    def __init__(self, runtime: Runtime) -> None:
+        self._wait = PrefetchWait(runtime)
         self.sweep_serial = 0  # of the batch with the last sweep
         self._seen_serial = 0
         self._announced = 0  # expired keys and fields
         self._sweep_command = internal_command(b"RESPKV.SWEEP")
         self._expire_command = internal_command(b"RESPKV.EXPIRE")
 
-    def sweep(self, replica: ReplicaBase, now_ms: int) -> None:
+    def sweep(self, replica: ReplicaBase, now_ms: int, retry: Callable[[], None]) -> None:
         """As the leader, log the removal of some of what has expired by `now_ms`.
 
         RESPKV.SWEEP covers fields, and the keys of past windows. Those of the current window are
-        not sorted, so the leader finds them and names them.
+        not sorted, so the leader finds them and names them. If some of the keys are cold, nothing
+        is logged, and `retry` is called once they have been read.
         """
         keyspace = replica.keyspace
         if self.sweep_serial > replica.proposals.done_serial or keyspace.imports.is_open():
@@ -36,13 +40,22 @@ class Expirer:
         deadline_ms = keyspace.next_deadline_ms()
         has_past_window = deadline_ms is not None and deadline_ms < now_ms
         has_fields = False
-        named: list[tuple[int, bytes]] = []
+        due: list[tuple[int, int]] = []  # databases and positions
         for db, database in enumerate(keyspace.databases):
             if database.size() and database.may_have_expired(now_ms):
                 has_fields |= database.expiring_hashes().earliest_ms() < now_ms
                 if not has_past_window:
-                    positions = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(named))
-                    named += [(db, database.key_at(at)) for at in positions]
+                    positions = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(due))
+                    due += [(db, position) for position in positions]
+        if self._wait.needs_probe() and (has_past_window or due):
+            probe = CommandProbe(keyspace.databases, 0)
+            probe.add_sweep(SWEEP_KEYS, now_ms)
+            for db, position in due:
+                keyspace.databases[db].probe_position(position, probe)
+            self._wait.begin(probe, retry)
+        if self._wait.is_waiting:
+            return
+        named = [(db, keyspace.databases[db].key_at(position)) for db, position in due]
         needs_sweep = has_past_window or has_fields or keyspace.requests.has_expired(now_ms)
         if needs_sweep:
             replica.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)

@@ -40,7 +40,7 @@ class ReadPath(ReplicaBase):
         super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
         self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
         self._time_read = False  # whether `keyspace.context.leader_ms` is set for this input
-        self._expirer = Expirer()
+        self._expirer = Expirer(runtime)
         self._round_began_ms = 0
         self._renews_lease = False
         self.lease_reads = 0  # runs of commands answered under the lease, without a round

@@ -3,7 +3,7 @@
 python -m tests.processes.injection.faulty_server [--lossy [--without-fdatasync] | --quick-syncs]
     OPTIONS OF respkv server
 
-At any time the disk can be full (`full_disk`) or slow (`slow_disk`), its syncs can fail
+At any time the disk can be full (`full_disk`) or slow (`slow_disk`, `slow_reads`), its syncs can fail
 (`failing_fsync`), and the clock can be wrong (`wrong_clock`). With `--lossy`, the disk loses
 unsynced data (`lossy_filesystem`). With `--quick-syncs`, syncs take no time, so that the server
 always syncs inline.
@@ -25,6 +25,7 @@ from tests.processes.injection.failing_fsync import failing
 from tests.processes.injection.full_disk import full_flag
 from tests.processes.injection.lossy_filesystem import LossyFileSystem, apply_journal
 from tests.processes.injection.slow_disk import SlowDisk
+from tests.processes.injection.slow_reads import stall_reads
 from tests.processes.injection.wrong_clock import patch_clock
 
 IS_LOSSY = "FAULTY_SERVER_IS_LOSSY"  # in the environment, for the snapshot child
@@ -35,7 +36,9 @@ def faulty_disk(directory: str) -> SlowDisk:
     below: FileSystem = RealFileSystem()
     if IS_LOSSY in os.environ:
         below = LossyFileSystem(directory)
-    return SlowDisk(below, full_flag(directory).exists)
+    disk = SlowDisk(below, full_flag(directory).exists)
+    stall_reads(disk, directory)
+    return disk
 
 
 def _no_sync(fd: int) -> None:

@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from respkv.log.files import NOTHING_STAGED
+from respkv.log.files import NOTHING_STAGED, File
 from respkv.log.filesystem import RealFileSystem
 
 # Journal layout: the applied position, the target path, then records of offset, size and data.
@@ -164,6 +164,10 @@ class LossyFileSystem(RealFileSystem):
     def open_log(self, path: str) -> LossyFile:  # type: ignore[override]
         """Open a log segment, like any other file."""
         return self.open(path)
+
+    def read_cached(self, file: File, offset: int, size: int) -> bytes:
+        """Read at once; the file's descriptor is that of its journal."""
+        return file.read_at(offset, size)
 
     def read_disk(self, path: str) -> bytes:
         """Sync a file, and return its entire contents."""

@@ -19,6 +19,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
 from respkv.simulation.violation import Violation
+from respkv.wire.run import Run
 from tests.keyspace.forms import change_forms
 from tests.simulation.model.connection import ObservedConnection
 
@@ -81,9 +82,9 @@ class WatchedReplica(Replica):
             self._host.world.count("values packed", packed)
             self._host.world.count("values unpacked", unpacked)
 
-    def _apply(self, entry: Entry) -> int:
+    def _apply(self, entry: Entry, runs: list[Run] | None) -> int:
         self._invariants.check_entry(self._host, self, entry)
-        applied = super()._apply(entry)
+        applied = super()._apply(entry, runs)
         self._change_forms()
         self._check_proposal_queue()
         self._check_open_batches()

@@ -1,0 +1,33 @@
+"""Probes a client's requests in the replicas that will serve them."""
+
+from respkv.keyspace.slots import slot_of
+from respkv.node.clients.session import Session
+from respkv.node.routing.router import ClusterRouter
+from respkv.replica.prefetch import CommandProbe
+from respkv.replica.replica import Replica
+from respkv.storage.prefetch import Probe
+from respkv.wire.run import Run
+
+
+class _ClusterProbe(CommandProbe):
+    """Looks for each key in its partition, unless the client will be redirected."""
+
+    def __init__(self, router: ClusterRouter, reads_followers: bool) -> None:
+        super().__init__([], 0)
+        self._router = router
+        self._reads_followers = reads_followers
+
+    def add_key(self, db: int, key: bytes) -> None:
+        replica = self._router.replica_of(slot_of(key))
+        if replica is not None and (replica.leads or (self._reads_followers and replica.follows)):
+            replica.keyspace.databases[0].probe_key(key, self)
+
+
+def probe_requests(router: Replica | ClusterRouter, client: Session, runs: list[Run]) -> Probe:
+    """Return a probe of the keys that the requests declare."""
+    if isinstance(router, ClusterRouter):
+        probe: CommandProbe = _ClusterProbe(router, client.reads_followers)
+    else:
+        probe = CommandProbe([] if router.refusals.busy else router.keyspace.databases, client.db)
+    probe.add_runs(runs)
+    return probe
