@@ -28,6 +28,7 @@ from tests.harness.reports import write_report
 from tests.harness.wait import until
 from tests.processes.faults import FAULTS, Fault, FaultContext
 from tests.processes.load.cluster_writers import KEYS_THAT_EXPIRE, Observations, read_all, work
+from tests.processes.rounds import STORAGE_OPTIONS
 from tests.simulation.checkers.appends import anomalies
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation, State, explain
 
@@ -144,7 +145,7 @@ def run(
         program += ("--without-fdatasync",)
     try:
         with LocalCluster(
-            directory, proxy=proxy, program=program, default_timeout=True
+            directory, *STORAGE_OPTIONS, proxy=proxy, program=program, default_timeout=True
         ) as local_cluster:
             # The proxy cannot identify the senders of earlier connections, so force reconnects.
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in local_cluster.nodes]

@@ -4,7 +4,8 @@ python -m tests server-rounds --rounds 20 [--lossy] [--without-fdatasync] [--see
 
 By default the server gets kill -9. With `--lossy`, the server and its children are killed on a disk
 that loses unsynced data, so the run must fail when the syncs are removed (`--without-fdatasync`).
-Every second round starts a snapshot, which is in progress or just finished at the kill.
+The cache is tiny, and checkpoints and compactions are frequent. Every second round also sends BGSAVE,
+which is in progress or just finished at the kill.
 """
 
 import argparse
@@ -24,6 +25,9 @@ from tests.processes.load.writers import Verdict, WriteOutcomes, judge, write
 WRITERS = 16
 SNAPSHOT_EVERY = 2  # rounds
 SNAPSHOT_AWAITED_EVERY = 4  # rounds; the kill then waits for the snapshot to finish
+# Nearly every value is read from its record, and a checkpoint runs most of the time.
+STORAGE_OPTIONS = ("--cache-memory", "16kb", "--snapshot-log-bytes", "256kb")
+OVERWRITTEN_BYTES = 20_000  # more than the cache holds, so each write leaves work for compaction
 
 
 @dataclass
@@ -60,10 +64,10 @@ async def _load_then_kill(
     try:
         client = await Connection.open(server.port)
         while len(outcomes.acknowledged) < enough:
-            await client.call([b"PING"])
+            await client.call([b"SET", b"overwritten", rng.randbytes(OVERWRITTEN_BYTES)])
         snapshot = "-"
         if number % SNAPSHOT_EVERY == 0:
-            await client.call([b"BGSAVE"])
+            await client.call([b"BGSAVE", b"SCHEDULE"])
             is_awaited = number % SNAPSHOT_AWAITED_EVERY == 0
             until = time.monotonic() + (WAIT_TIMEOUT_SECONDS if is_awaited else rng.uniform(0, 0.3))
             snapshot = "running"
@@ -101,7 +105,7 @@ def run(
             program += ("--without-fdatasync",)
     outcomes = WriteOutcomes()
     done: list[Round] = []
-    with ServerProcess(directory / "data", program=program) as server:
+    with ServerProcess(directory / "data", *STORAGE_OPTIONS, program=program) as server:
         for number in range(1, rounds + 1):
             before = len(outcomes.acknowledged)
             snapshot = asyncio.run(_load_then_kill(server, lossy, number, rng, outcomes))

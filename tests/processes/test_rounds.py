@@ -17,8 +17,8 @@ def test_acknowledged_writes_survive(tmp_path: Path, lossy: bool) -> None:
     assert [round_.verdict for round_ in done] == [Verdict()] * 3
     assert all(round_.acknowledged for round_ in done)
     assert done[1].snapshot != "-"
-    if lossy:  # otherwise the snapshot process may outlive the server briefly
-        assert not list(tmp_path.glob("data/snapshot-*.new"))
+    assert list(tmp_path.glob("data/checkpoint-*"))
+    assert not list(tmp_path.glob("data/snapshot-*.new"))
 
 
 @pytest.mark.system

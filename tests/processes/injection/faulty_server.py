@@ -18,7 +18,6 @@ from pathlib import Path
 
 from respkv.cli.server import server
 from respkv.config import Config
-from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.serve import serve
 from tests.processes.injection.failing_fsync import failing
@@ -28,18 +27,6 @@ from tests.processes.injection.slow_disk import SlowDisk
 from tests.processes.injection.slow_reads import stall_reads
 from tests.processes.injection.wrong_clock import patch_clock
 
-IS_LOSSY = "FAULTY_SERVER_IS_LOSSY"  # in the environment, for the snapshot child
-
-
-def faulty_disk(directory: str) -> SlowDisk:
-    """Return the disk as this process and its children see it."""
-    below: FileSystem = RealFileSystem()
-    if IS_LOSSY in os.environ:
-        below = LossyFileSystem(directory)
-    disk = SlowDisk(below, full_flag(directory).exists)
-    stall_reads(disk, directory)
-    return disk
-
 
 def _no_sync(fd: int) -> None:
     """Skip the sync of the log, to simulate a bug or a very fast disk."""
@@ -48,9 +35,8 @@ def _no_sync(fd: int) -> None:
 def main(arguments: list[str]) -> int:
     """Serve until SIGTERM or a kill."""
     datasync = os.fdatasync
-    if arguments[:1] == ["--lossy"]:
+    if is_lossy := arguments[:1] == ["--lossy"]:
         arguments, datasync = arguments[1:], apply_journal
-        os.environ[IS_LOSSY] = "yes"
         if arguments[:1] == ["--without-fdatasync"]:
             arguments, datasync = arguments[1:], _no_sync
     elif arguments[:1] == ["--quick-syncs"]:
@@ -62,7 +48,10 @@ def main(arguments: list[str]) -> int:
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
         patch_clock(Path(directory))
-        serve(config, faulty_disk(directory), failing(datasync, directory))
+        below = LossyFileSystem(directory) if is_lossy else RealFileSystem()
+        disk = SlowDisk(below, full_flag(directory).exists)
+        stall_reads(disk, directory)
+        serve(config, disk, failing(datasync, directory))
 
     return server(arguments, serve_with_faults)
 

@@ -4,13 +4,19 @@ kill -9 leaves the page cache intact, so a server that never syncs would survive
 goes to an in-memory journal, which is applied to the disk when the server or its sync helper syncs
 the descriptor. Likewise, creations, renames and removals reach the directory only in
 `sync_directory`. Killing the server and its children thus gives the worst case of a power loss.
+A child that exports a checkpoint uses the real directory, and so sees only what is durable.
 """
 
+import errno
 import fcntl
 import os
+import random
 import struct
 import tempfile
-from collections.abc import Iterator
+import threading
+import weakref
+from collections.abc import Callable, Iterator
+from functools import wraps
 from pathlib import Path
 
 from respkv.log.files import NOTHING_STAGED, File
@@ -60,18 +66,37 @@ def _records(journal: int, at: int) -> Iterator[tuple[int, bytes, int]]:
             yield offset, os.pread(journal, size, at - size), at
 
 
+def _locked(method: Callable) -> Callable:
+    """Make a method atomic for the server's threads."""
+
+    @wraps(method)
+    def locked(self: "LossyFile | LossyFileSystem", *arguments: object, **named: object) -> object:
+        with self.mutex:
+            return method(self, *arguments, **named)
+
+    return locked
+
+
+def _discard(journal: int, disk_path: str) -> None:
+    os.close(journal)
+    Path(disk_path).unlink(missing_ok=True)
+
+
 class LossyFile:
     """One file, shared by all who open it in this process; `fd` is its journal's descriptor."""
 
     def __init__(self, disk_path: str) -> None:
         self.disk_path = disk_path
         self.fd = os.memfd_create("journal")
+        self.mutex = threading.RLock()
+        weakref.finalize(self, _discard, self.fd, disk_path).atexit = False
         path = os.fsencode(disk_path)
         header = _APPLIED.pack(_FIRST_RECORD_AT) + _PATH.pack(len(path)) + path
         os.pwrite(self.fd, header.ljust(_FIRST_RECORD_AT, b"\0"), 0)
         self._journal_end = _FIRST_RECORD_AT
         self._size = os.stat(disk_path).st_size
 
+    @_locked
     def read_at(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes, including unsynced writes."""
         start = _APPLIED.unpack(os.pread(self.fd, _APPLIED.size, 0))[0]
@@ -87,6 +112,7 @@ class LossyFile:
                 content[first - offset : last - offset] = data[first - at : last - at]
         return bytes(content)
 
+    @_locked
     def write_at(self, offset: int, data: bytes) -> None:
         """Write to the journal only."""
         is_zero = data.count(0) == len(data)
@@ -115,12 +141,13 @@ class LossyFile:
         """Return the file's length in bytes."""
         return self._size
 
+    @_locked
     def datasync(self) -> None:
         """Make everything written so far durable."""
         apply_journal(self.fd)
 
     def close(self) -> None:
-        """Do nothing: closing does not sync, and the journal lasts as long as the process."""
+        """Do nothing: closing does not sync, and the journal lasts as long as the file."""
 
 
 class LossyFileSystem(RealFileSystem):
@@ -128,6 +155,8 @@ class LossyFileSystem(RealFileSystem):
 
     def __init__(self, directory: str) -> None:
         super().__init__()
+        self.mutex = threading.RLock()
+        self._created: list[LossyFile] = []  # keeps their contents until the names are durable
         self._contents = Path(
             tempfile.mkdtemp(
                 prefix=f"{os.path.basename(directory)}.contents-", dir=os.path.dirname(directory)
@@ -137,6 +166,7 @@ class LossyFileSystem(RealFileSystem):
         self._files: dict[str, LossyFile | None] = {}  # this process's view; None: removed
         self._unsynced: list[tuple[str, ...]] = []  # directory changes that are not durable yet
 
+    @_locked
     def names(self, directory: str) -> list[str]:
         """Return the names in a directory, sorted."""
         names = set(super().names(directory))
@@ -145,12 +175,13 @@ class LossyFileSystem(RealFileSystem):
                 (names.discard if file is None else names.add)(os.path.basename(path))
         return sorted(names)
 
+    @_locked
     def open(self, path: str, create: bool = False) -> LossyFile:  # type: ignore[override]
         """Open for reading and writing; `create` makes a new, empty file."""
         if not create and path in self._files:
             file = self._files[path]
             if file is None:
-                raise FileNotFoundError(path)
+                raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
             return file
         content = self._new_content_path()
         if create:
@@ -159,15 +190,17 @@ class LossyFileSystem(RealFileSystem):
         else:
             os.link(path, content)
         file = self._files[path] = LossyFile(content)
+        if create:
+            self._created.append(file)
         return file
 
     def open_log(self, path: str) -> LossyFile:  # type: ignore[override]
         """Open a log segment, like any other file."""
         return self.open(path)
 
-    def read_cached(self, file: File, offset: int, size: int) -> bytes:
-        """Read at once; the file's descriptor is that of its journal."""
-        return file.read_at(offset, size)
+    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
+        """Miss the page cache at random, so that threads read records too."""
+        return file.read_at(offset, size) if random.random() < 0.9 else None
 
     def read_disk(self, path: str) -> bytes:
         """Sync a file, and return its entire contents."""
@@ -175,6 +208,7 @@ class LossyFileSystem(RealFileSystem):
         file.datasync()
         return file.read_at(0, file.size())
 
+    @_locked
     def rename(self, source: str, destination: str) -> None:
         """Rename a file, replacing any existing destination."""
         file = self.open(source)
@@ -182,15 +216,17 @@ class LossyFileSystem(RealFileSystem):
         self._files[destination] = file
         self._unsynced.append(("rename", source, destination))
 
+    @_locked
     def remove(self, path: str) -> None:
         """Delete a file."""
         if self._files.get(path) is not None or os.path.exists(path):
             self._files[path] = None
             self._unsynced.append(("remove", path))
 
+    @_locked
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, in the order they were made."""
-        changes, self._unsynced = self._unsynced, []  # a thread that fills a spare may add more
+        changes, self._unsynced = self._unsynced, []
         for change in changes:
             if change[0] == "create":
                 link = self._new_content_path()
@@ -202,6 +238,7 @@ class LossyFileSystem(RealFileSystem):
                 super().remove(change[1])
         for path in [path for path, file in self._files.items() if file is None]:
             del self._files[path]
+        self._created.clear()
 
     def _new_content_path(self) -> str:
         self._content_count += 1

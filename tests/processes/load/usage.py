@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-SNAPSHOT_PROCESS = "snapshot_child"
+SNAPSHOT_PROCESS = "export_child"
 
 
 @dataclass
