@@ -26,7 +26,7 @@ BUGS = [
     PlantedBug(
         "snapshot replaces entries that a backup needs",
         "node/backup/service.py",
-        [("self._kept.add(partition, entries)", "pass")],
+        [("yield from self._kept.adding(partition, entries)", "return")],
         test=FOLLOW + "test_a_store_that_fails_loses_no_write",
     ),
     PlantedBug(

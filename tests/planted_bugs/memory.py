@@ -1,6 +1,11 @@
-"""Planted bugs in cache eviction, in packed values, and in snapshots under memory or CPU pressure."""
+"""Planted bugs in caches, in packed values, and in the storage engine."""
 
 from tests.planted_bugs.bug import PlantedBug
+
+POWER_LOSS = (
+    "tests/storage/test_keyspace.py::"
+    "test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint"
+)
 
 BUGS = [
     PlantedBug(
@@ -22,11 +27,6 @@ BUGS = [
         scenario="lagging-follower",
     ),
     PlantedBug(
-        "entries applied during a live snapshot",
-        "replica/replica.py",
-        [(" or self.is_paused:", ":")],
-    ),
-    PlantedBug(
         "EVAL scripts are never evicted",
         "scripts/cache.py",
         [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
@@ -45,17 +45,52 @@ BUGS = [
         "test_a_closed_connection_is_freed[leader-blocked]",
     ),
     PlantedBug(
-        "killed snapshot process is restarted",
-        "node/runtime/snapshot_scheduler.py",
-        [("if self._lacks_memory(managers):", "if False:")],
-        test="tests/node/runtime/test_process_memory.py::"
-        "test_the_server_writes_snapshots_itself_once_their_process_is_killed",
+        "storage: a value changed in place is not dirty",
+        "keyspace/keyspace.py",
+        [("self._cache.epoch and not isinstance(value, bytes):", "self._cache.epoch and False:")],
     ),
     PlantedBug(
-        "starved snapshot process is not replaced",
-        "node/runtime/snapshot_scheduler.py",
-        [("is_starved = niceness > 0 and await", "is_starved = False and await")],
-        test="tests/node/runtime/test_process_memory.py::"
-        "test_save_replaces_an_automatic_snapshot_that_gets_no_cpu",
+        "storage: checkpoint has a later value",
+        "keyspace/cache/cache.py",
+        [
+            (
+                "        self._write_if_pending(cached)\n",
+                "        if self.pending_count and cached.dirty_in:\n            return\n",
+            )
+        ],
+        test=POWER_LOSS,
+    ),
+    PlantedBug(
+        "storage: manifest before its records are synced",
+        "storage/checkpoint.py",
+        [("yield partial(_sync, volume, file.name)", "yield 0")],
+    ),
+    PlantedBug(
+        "storage: checkpoint of speculative state",
+        "replica/snapshots/checkpointer.py",
+        [("elif not replica.is_ahead:", "elif True:")],
+        simulation="tests directed",
+    ),
+    PlantedBug(
+        "storage: compaction deletes a checkpoint's file",
+        "storage/compaction.py",
+        [
+            (
+                "records.retire(file)\n",
+                "records.retire(file)\n        store.file_set.obsolete.append(file.name)\n",
+            )
+        ],
+        profile="disks",
+    ),
+    PlantedBug(
+        "storage: file retired during a checkpoint",
+        "storage/compaction.py",
+        [("while store.is_checkpointing:", "while False:")],
+        test=POWER_LOSS,
+    ),
+    PlantedBug(
+        "storage: index files are never deleted",
+        "storage/checkpoint.py",
+        [("store.file_set.release(self._created)", "pass")],
     ),
 ]

@@ -32,7 +32,7 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
             *("rebalancer", "rollback_guard"),
         )
     ],
-    *("respkv/replica/snapshots/builder.py", "respkv/replica/snapshots/manager.py"),
+    "respkv/replica/snapshots/manager.py",
     *[
         f"respkv/simulation/{name}.py"
         for name in ("rng", "host", "machine", "machines", "peers", "world")
@@ -40,6 +40,7 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
 )
 # `limits` patches these values, and mypyc would inline a `Final` constant.
 NOT_CONSTANT = {
+    "respkv/keyspace/cache/value_records.py": "ATTACHED_ELEMENTS",
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",

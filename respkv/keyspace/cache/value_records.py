@@ -47,7 +47,9 @@ def memory_size(value: Value) -> int:
 
 def element_count(value: Value) -> int:
     """Return how many objects a dump of the value visits."""
-    return value.references() if isinstance(value, Container) else 1
+    if isinstance(value, Packed) or not isinstance(value, Container):
+        return 1
+    return value.references()
 
 
 def needs_attachment(value: Value, size: int) -> bool:

@@ -92,7 +92,15 @@ def poison_entries(seed: int) -> Cluster:
     return cluster
 
 
+def saves_under_faults(seed: int) -> Cluster:
+    cluster = _with_few_faults(seed, "scripts")
+    faults = cluster.faults
+    faults.saves, faults.full_disks, faults.crashes, faults.cuts_after_runs = 700, 60, 60, 10
+    return cluster
+
+
 SCENARIOS = (
+    (saves_under_faults, ("snapshots failed", "snapshots installed")),
     (unblock_race, ("blocked calls served before unblock",)),
     (blocked_during_transfers, ("calls blocked again",)),
     (killed_scripts, ("scripts killed", "scripts unkillable", "script-killed errors received")),

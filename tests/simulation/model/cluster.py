@@ -16,6 +16,8 @@ from tests.simulation.model.invariants import Invariants
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.model.poison_entries import PoisonEntryFaults
+from tests.simulation.model.process import Process
+from tests.simulation.model.saved_states import misplaced_files
 from tests.simulation.model.wrong_clocks import DeadlineChecks
 from tests.simulation.workloads.blocking import BLOCKING_CLIENTS, BlockingWorkload
 from tests.simulation.workloads.clients import CallSource, SimulatedClient
@@ -147,9 +149,13 @@ class Cluster(Machines[SimulatedNode]):
         for node in self.nodes.values():
             node.count_events()
         self._check_healed()
+        self._check_files()
         self.invariants.check_durability()
         self._check_fresh_writes()
         Limits().apply()  # the checkers' own scripts must not be interrupted
+        for each in self.invariants.partitions.values():
+            Process().run(each.replay.check)
+            self.world.count("checkpoints compared with the log", len(each.replay.digests))
         self._check_histories()
 
     def _check_healed(self) -> None:
@@ -179,6 +185,14 @@ class Cluster(Machines[SimulatedNode]):
                 raise Violation(f"after healing the replicas of partition {partition} differ")
         if any(client.waits for client in self.clients):
             raise Violation("after healing a client still awaits a reply")
+
+    def _check_files(self) -> None:
+        deadline = self.world.now + 3 * SECOND  # a checkpoint or a deletion may be running
+        for node in self.nodes.values():
+            while node.booted and (names := misplaced_files(node)):
+                if self.world.now > deadline:
+                    raise Violation(f"after healing node {node.id} leaks or lacks {names}")
+                self.world.run_until(self.world.now + 50 * MILLISECOND)
 
     def _check_fresh_writes(self) -> None:
         """Check that every partition accepts a write, even after a leader stops permanently."""

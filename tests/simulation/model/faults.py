@@ -61,7 +61,10 @@ class Faults:
         self.late_confirmations = 100  # per mille of scripts that run while reads await a quorum
         self.kills_of_scripts = 400  # per mille of long steps
         self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
+        self.saves = (0, 0, 30)[pick(3)]  # BGSAVE
         self.limits = Limits()
+        if pick(2) and not calm:
+            self.limits.attached_elements = 4
         share = "" if calm else share_of(self.world.seed)
         self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"
@@ -155,6 +158,8 @@ class Faults:
             node.destroy_log()
         if world.happens(self.full_disks):
             self._fill_disk(node)
+        if world.happens(self.saves) and node.booted:
+            node.handle(node.save)
         if world.happens(self.shortages) and node.booted:
             self._shorten_memory(node)
         if world.happens(self.hung_disks):

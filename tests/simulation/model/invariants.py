@@ -13,6 +13,7 @@ from respkv.log.recovery import recover
 from respkv.replica.core.reads import LEASE_MS
 from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
+from tests.simulation.model.saved_states import Replay
 from tests.simulation.model.watched_replica import WatchedReplica
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ class PartitionInvariants:
         self.applied_index = 0
         self._committed_in: dict[int, int] = {}  # index → a term in which it was committed
         self.digests: dict[int, bytes] = {}
+        self.replay = Replay(partition)
         self.votes: dict[int, tuple[int, int]] = {}  # member → the term and vote that it has sent
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
@@ -54,6 +56,8 @@ class PartitionInvariants:
             raise Violation(f"log time goes back at {entry.index} of partition {self.partition}")
         if entry.index > self.applied_index:
             self.applied_index = entry.index
+            self.replay.databases = self.replay.databases or len(replica.keyspace.databases)
+            self.replay.entries.append(entry)
             self.cluster.invariants.entry_committed()
 
     def check_durable(self, node: "SimulatedNode", replica: Replica) -> None:
@@ -194,7 +198,8 @@ class Invariants:
                     partition_invariants.check_leader(node, replica)
 
     def state_seen(self, node: "SimulatedNode", partition: int, index: int, digest: bytes) -> None:
-        """Compare a snapshot's digest with the others at the same index."""
+        """Compare a snapshot's digest with the others at the same index, and later with the log."""
+        self.partitions[partition].replay.digests[index] = digest
         self.partitions[partition].state_seen(node, index, digest)
 
     # --- disks ---------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
 """Lowers limits of the product, so that a one-minute run reaches them."""
 
 from respkv.consensus import raft
+from respkv.keyspace.cache import value_records
 from respkv.replica.core import execution, writes
 from respkv.replica.protocol import snapshot_transfer
 from respkv.scripts import lua_state
@@ -9,6 +10,7 @@ APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
 SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
 ENTRY_BYTES = writes.ENTRY_BYTES_MAX
 READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
+ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
 
 
 class Limits:
@@ -18,6 +20,7 @@ class Limits:
         self.append_entries = APPEND_ENTRIES
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
+        self.attached_elements = ATTACHED_ELEMENTS
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
     def apply(self) -> None:
@@ -26,4 +29,5 @@ class Limits:
         vars(snapshot_transfer)["CHUNK_BYTES"] = self.snapshot_chunk_bytes
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
+        vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

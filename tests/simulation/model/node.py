@@ -19,9 +19,12 @@ from respkv.replica.runtime import Notifier
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import addresses_of
+from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
+from respkv.storage.damage import RecordDamaged
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
+from tests.simulation.model.saved_states import check_durable
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
@@ -163,6 +166,8 @@ class SimulatedNode(Machine):
                 self.world.count("truncations", replica.raft.truncations)
             for manager in self.snapshot_managers.values():
                 self.world.count("snapshots installed", manager.installed)
+            self.world.count("evicted values read", self.storage.budget.misses)
+            self.world.count("compactions", self.storage.volume.compactions)
             self.world.count(
                 "connections closed with an unknown outcome", self.node.stats.unknown_outcomes
             )
@@ -175,6 +180,8 @@ class SimulatedNode(Machine):
             self.crash(power_loss=False)
         except SimulatedCrash:
             self.crash(power_loss=self.world.happens(self.power_losses))
+        except (RecordDamaged, FileNotFoundError) as error:  # no fault changes durable data
+            raise Violation(f"node {self.id} has lost a file's content: {error}") from error
         except OSError:
             self.world.count("disk errors")
             self.crash(power_loss=False)  # a disk error stops the node; there is no workaround
@@ -222,6 +229,11 @@ class SimulatedNode(Machine):
         else:
             self.world.count("scripts killed")
 
+    def save(self) -> None:
+        """Take checkpoints as BGSAVE does, which keeps no log for a follower that is down."""
+        if self.booted and not self.node.snapshots.running:
+            self.node.snapshots.start(lambda ok: self.world.count("snapshots failed", not ok))
+
     def limit_memory(self, limit_bytes: int, policy: str) -> None:
         """Set maxmemory and its policy, as CONFIG SET does."""
         if self.booted:
@@ -244,6 +256,7 @@ class SimulatedNode(Machine):
     def _check_digest(self, partition: int, index: int, digest: str) -> None:
         """Compare the digest of a checkpoint's files with the state of the other replicas."""
         self.world.count("snapshots built")
+        check_durable(self, partition, index)
         self.simulation.invariants.state_seen(self, partition, index, bytes.fromhex(digest))
         self.member.consistency_check.durable(partition, index, digest)
 

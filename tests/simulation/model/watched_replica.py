@@ -70,7 +70,7 @@ class WatchedReplica(Replica):
         self._forms_rng = SeededRng(seed_of(node.world.seed, node.id, self.partition))
 
     def tick(self) -> None:
-        """Also change the forms of values, as a node may during a script or a live snapshot."""
+        """Also change the forms of values, as a node may during a script or a checkpoint."""
         super().tick()
         self._change_forms()
 
