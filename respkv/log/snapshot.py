@@ -19,7 +19,6 @@ _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 CHECKPOINT_PREFIX: Final = "checkpoint-"
-_SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 _READ_AHEAD_BYTES: Final = 16 << 10
 
 
@@ -55,13 +54,6 @@ def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
     names = fs.names(directory)
     found = [SnapshotName(at) for at in names if at.startswith(prefix) and not at.endswith(".new")]
     return sorted(found, key=lambda snapshot: snapshot.index)
-
-
-def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> None:
-    """Remove the snapshots before `index`; the WAL must already durably record a newer one."""
-    for snapshot in snapshots(fs, directory, partition):
-        if snapshot.index < index:
-            fs.remove(join(directory, snapshot.name))
 
 
 def all_names(fs: FileSystem, directory: str, partition: int) -> list[str]:
