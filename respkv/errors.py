@@ -383,6 +383,12 @@ class KeylessInTransaction(CommandError):
     )
 
 
+class DataDamaged(CommandError):
+    """A command that is not logged has met a damaged record on this node."""
+
+    default_text = b"TRYAGAIN This node's copy of the data is damaged; see the server's log"
+
+
 class TryAgain(CommandError):
     """The command was dropped before it reached the log: it did not and will not run.
 

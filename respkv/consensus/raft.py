@@ -237,7 +237,7 @@ class Raft:
     def campaign_first(self) -> None:
         """Campaign as soon as any lease promise made before the restart has expired."""
         is_alone = self.configuration_is_committed and self._has_quorum({self.node_id: True})
-        if self._timer.has_promised() and not is_alone:
+        if self.lost_state or (self._timer.has_promised() and not is_alone):
             self._timer.expire_soon(0)
         else:
             self.start_pre_vote()
@@ -250,7 +250,7 @@ class Raft:
         """
         if self._has_live_leader():
             self.ask_for_transfer()
-        elif self.role != CANDIDATE:
+        elif self.role != CANDIDATE and not self.lost_state:
             self._become_candidate()
 
     def transfer(self, to: int) -> None:

@@ -20,7 +20,8 @@ from typing import NoReturn
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName
-from respkv.replica.snapshots.export import exporting
+from respkv.replica.snapshots.export import DAMAGED_STATUS, exporting
+from respkv.storage.damage import RecordDamaged, damage_in
 from respkv.storage.volume import FileSet, Volume
 
 DIGEST_NICENESS = 10  # nothing waits for a digest alone
@@ -44,7 +45,9 @@ def main(server: str, directory: str, name: str, target: str) -> NoReturn:
                 step()
     except StopIteration as end:
         _exit(0, end.value)
-    except (LogDamaged, OSError) as error:
+    except (LogDamaged, RecordDamaged) as error:
+        _exit(DAMAGED_STATUS, damage_in(error, directory).description)
+    except OSError as error:
         _exit(1, str(error))
     except MemoryError:
         _exit(1, "its process ran out of memory")

@@ -29,6 +29,8 @@ from respkv.node.acl.hash_logins import Credentials
 from respkv.node.backup.service import BackupService
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
+from respkv.node.damage_watch import DamageWatch
+from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.timeouts import close_due
@@ -36,7 +38,7 @@ from respkv.node.host.http_process import HttpProcess
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
-from respkv.node.host.open_files import fit_clients
+from respkv.node.host.open_files import fit_clients, record_files_max
 from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import watch
 from respkv.node.info.stats import take_sample
@@ -66,21 +68,11 @@ logger = logging.getLogger("respkv")
 TICK_SECONDS = 0.1
 STALLED_SECONDS = 0.05  # a tick this late first reads the pending peer messages
 LOADING_SLICE_SECONDS = 0.005
-FREEING_BYTES_MIN = 2 << 20  # WAL space that DEL and FLUSHALL need in order to run on a full disk
 SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
 COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
 FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
 BACKUP_STATE_SECONDS = 2  # interval at which a changed backup state is written
 LEADERS_SECONDS = 1.5  # how long a starting node waits to learn all leaders
-
-DISK_FULL_ERROR = (
-    b"MISCONF No disk space is left for the log, so writes are refused. "
-    b"Free some disk space; writes then resume automatically."
-)
-LOG_FULL_ERROR = (
-    b"MISCONF The log has grown to log-bytes-max because no snapshot covers it, so writes are "
-    b"refused. They resume once a snapshot is done; see INFO persistence and the server's log."
-)
 
 
 class Process:
@@ -112,7 +104,6 @@ class Process:
         self._users_file = UsersFile(fs, self._directory)
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
-        self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._is_filling = False  # a thread is zero-filling a spare segment
         self._backup_state_write: asyncio.Future[None] | None = None
         self._cluster: ClusterCoordinator | None = None
@@ -132,6 +123,8 @@ class Process:
         storage.before_truncating = node.backups.keeping
         storage.export_in_child = ExportProcesses(storage.volume, self.spawn, node.snapshots).export
         self._disk_watch = DiskWatch(node)
+        self._disk_space = DiskSpace(node, SEGMENT_BYTES)
+        self._damage_watch = DamageWatch(node)
         self._sentinel = SentinelPort(node)
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
@@ -147,7 +140,7 @@ class Process:
     def _install_wal(self, wal: Wal) -> None:
         always = self._config["appendfsync"] == "always"
         self._wal = self._runtime.wal = wal
-        wal.when_full = self._refuse_writes_when_full
+        wal.when_full = self._disk_space.update_refusal
         self._log_writer = self._runtime.log_writer = LogWriter(wal, self._runtime, always)
 
     def _install_replica(self, replica: Replica) -> None:
@@ -168,6 +161,7 @@ class Process:
     def on_config_changed(self) -> None:
         """Apply the log level, the fsync policy, the announced addresses and the HTTP options."""
         apply_log_level(self._config)
+        self._runtime.storage.volume.open_files_max = record_files_max(self._config)
         if self._log_open:
             self._log_writer.wait_for_sync = self._config["appendfsync"] == "always"
         if self._cluster is not None:
@@ -233,12 +227,10 @@ class Process:
         A slow disk takes seconds to fill a segment, so a thread does it while ticks and heartbeats
         continue.
         """
-        if self._is_filling:
+        if self._is_filling or not self._disk_space.allows_spare:
             return
         path = None if self._stopping.is_set() else self._wal.begin_spare()
-        if path is None:
-            self._refuse_writes_when_full()
-        else:
+        if path is not None:
             self._is_filling = True
             self.spawn(self._fill_spare(path))
 
@@ -250,7 +242,7 @@ class Process:
             failure = error
         self._is_filling = False
         self._wal.end_spare(path, failure)
-        self._refuse_writes_when_full()
+        self._disk_space.update_refusal()
 
     async def _maintain_backups(self) -> None:
         """Trim the log that is kept for backups, and write their state on a thread."""
@@ -262,27 +254,6 @@ class Process:
             if state is not None and not self._stopping.is_set():
                 self._backup_state_write = self._loop.run_in_executor(None, backups.write, state)
                 await asyncio.shield(self._backup_state_write)
-
-    def _refuse_writes_when_full(self) -> None:
-        held, held_max = self._wal.bytes_held(), self._config["log-bytes-max"]
-        self._runtime.turn_seconds = SLOW_TURN_SECONDS if held > held_max // 2 else 0.0
-        refusal = b""
-        allows_freeing = False  # writes that delete data; without them the WAL might stay full
-        if self._wal.full:
-            refusal = DISK_FULL_ERROR
-            allows_freeing = self._wal.preallocated_bytes() >= FREEING_BYTES_MIN
-        elif held >= held_max:
-            refusal = LOG_FULL_ERROR
-            if self.node.write_refusal != refusal:
-                self._refused_at_bytes = held  # may be past the limit since the last check
-            allows_freeing = held < self._refused_at_bytes + held_max // 8
-        elif not self.node.write_refusal:
-            return
-        if refusal != self.node.write_refusal:
-            self.node.write_refusal = refusal
-            logger.warning("writes: %s", refusal.decode() or "accepted again")
-        for replica in self.node.replicas():
-            replica.refusals.refuse_writes(refusal, allows_freeing)
 
     # --- running -----------------------------------------------------------------------------
 
@@ -389,7 +360,8 @@ class Process:
         )
         self._install_replica(await self._run_steps(recovering))
         self.node.recovered_index = self.node.replica.raft.last_index
-        self.node.replica.raft.campaign()
+        if not self.node.replica.lost_state:
+            self.node.replica.raft.campaign()
         self._log_writer.touch(self.node.replica)
         await self._apply_tail()
 
@@ -532,6 +504,7 @@ class Process:
                 # segments can hit a full disk even though all spares exist.
                 self._runtime.request_end_of_turn()
             self._disk_watch.tick()
+            self._damage_watch.tick()
             if self._cluster is not None:
                 self._cluster.tick(self._disk_watch.is_stalled)
             else:
@@ -547,6 +520,9 @@ class Process:
             if policy == "everysec" and time.monotonic() - synced_at >= 1:
                 synced_at = time.monotonic()
                 self._log_writer.sync_in_background()
+            self._disk_space.tick()
+            is_long = self._wal.bytes_held() > self._config["log-bytes-max"] // 2
+            self._runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
             self.node.snapshots.tick()
             self._runtime.storage.trim_cache(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.

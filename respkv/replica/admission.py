@@ -3,11 +3,14 @@
 from typing import Final
 
 from respkv.commands.cost import estimate_cost
-from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command
+from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command, lookup
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
+from respkv.replica.principal import PRINCIPAL_COMMAND
 from respkv.scripts.shebang import Program
+from respkv.storage.damage import RecordDamaged
+from respkv.wire.request import RequestParser
 
 PENDING_BYTES_MAX: Final = 64 << 20  # queued and not yet applied; beyond it, backpressure
 # The WAL stores a batch's size in 32 bits, and all pending writes may end up in one WAL batch.
@@ -22,6 +25,16 @@ _BUSY: Final = b"BUSY Redis is busy running a script. You can only call %b KILL 
 def busy_error_line(program: Program | None) -> bytes:
     """Return the BUSY error line, which names SCRIPT KILL or FUNCTION KILL as appropriate."""
     return _BUSY % (b"FUNCTION" if isinstance(program, Function) else b"SCRIPT")
+
+
+def only_frees(payload: bytes) -> bool:
+    """Return whether all commands in the payload of an entry delete data."""
+    for argvs, _ in RequestParser(len(payload)).feed_logged(payload):
+        name = argvs[0][0].upper()
+        command = lookup(name)
+        if name not in (b"SELECT", PRINCIPAL_COMMAND) and not (command and command.flags & FREES):
+            return False
+    return True
 
 
 class Refusals:
@@ -102,7 +115,10 @@ class CostEstimator:
         result_bytes = self._result_bytes
 
         def size_of(key: bytes) -> int:
-            value = database.get(key)
+            try:
+                value = database.get(key)
+            except RecordDamaged:
+                value = None  # the command will run on a repaired state
             held = 0 if value is None else unpacked_memory_of(key, value)
             return held + result_bytes.get((db, key), 0)
 

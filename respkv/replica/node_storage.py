@@ -28,6 +28,13 @@ class NodeStorage:
         # Whether the log is still short enough to be kept for followers that need it.
         self.waits_for_silent = False
         self.waits_for_lagging = False
+        self.is_low = False  # on disk space
+        self.is_full = False  # only the reserve is left; see `node/disk_space.py`
+        self.compactions_running = 0
+        self.scrub_credit = 0  # the cost of the steps that scrubbers may still take
+        self.scrub_passes = 0
+        self.damage_found = 0
+        self.damage_repairs = 0
         self.export_in_child: ChildExport | None = None
         # These get a partition and the index of its checkpoint.
         self.before_truncating: Callable[[int, int], Iterable[int | Callable[[], None]]] = (

@@ -2,6 +2,7 @@
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import Raft
+from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import LogDamaged
 from respkv.log.partition import RecoveredPartition
 from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name
@@ -11,8 +12,9 @@ from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
 from respkv.replica.snapshots.saved_states import loading_state
 from respkv.steps import Steps, complete
+from respkv.storage.damage import damage_in
 from respkv.storage.manifest import read_manifest
-from respkv.storage.volume import FileSet
+from respkv.storage.volume import FileSet, owner_of
 
 
 def recovering_replica(
@@ -28,18 +30,23 @@ def recovering_replica(
     """Open the partition's saved state in steps, and return its replica.
 
     The replica reads the entries after the snapshot from disk once they are known to be committed.
-    `voters` are the partition's initial voters.
-
-    Raises:
-        LogDamaged: the snapshot that the log relies on is missing or corrupt.
+    `voters` are the partition's initial voters. If the saved state is missing or corrupt, the
+    replica is marked as damaged, and its `SnapshotManager` repairs it or stops the node.
     """
     found = wal.recovered.get(partition) or RecoveredPartition(partition)
     index, term = found.snapshot_index, found.snapshot_term
     state = SnapshotName(snapshot_name(partition, index, term))
     backing = runtime.storage.new_backing(partition)
     assert backing.store is not None
-    _remove_unused(backing.store.file_set, state)
-    keyspace = yield from loading_state(backing, state, databases)
+    file_set, damage = backing.store.file_set, None
+    try:
+        _remove_unused(file_set, state)
+        keyspace = yield from loading_state(backing, state, databases)
+    except (LogDamaged, OSError) as error:
+        damage = damage_in(error, file_set.volume.directory)
+        backing.close()
+        keyspace = Keyspace(databases, backing.another())
+        _keep_damaged(file_set, state)
     raft = Raft(
         node_id,
         voters,
@@ -53,7 +60,17 @@ def recovering_replica(
         on_disk=True,
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
-    return Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+    replica = Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+    if damage is not None:
+        replica.mark_damaged(damage)
+    return replica
+
+
+def _keep_damaged(file_set: FileSet, state: SnapshotName) -> None:
+    """Hold all files until the state is replaced: a damaged manifest does not tell its own."""
+    names = file_set.volume.fs.names(file_set.volume.directory)
+    file_set.add_manifest(state.checkpoint, [at for at in names if owner_of(at) == file_set.owner])
+    file_set.find_obsolete()
 
 
 def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:

@@ -7,8 +7,10 @@ speculatively (`apply/speculative_run.py`).
 Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush` and `persisted`.
 """
 
+import logging
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -27,6 +29,7 @@ from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
+from respkv.log.damage import LogDamaged
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
 from respkv.replica.apply.speculative_run import Outcome
@@ -42,9 +45,12 @@ from respkv.replica.prefetch import CommandProbe, PrefetchWait, look_ahead, prob
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
 from respkv.replica.runtime import Peers, Runtime
 from respkv.scripts.preemption import Run
+from respkv.storage.damage import RecordDamaged
 from respkv.storage.store import Store
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.run import Run as CommandRun
+
+logger = logging.getLogger("respkv")
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
@@ -76,6 +82,7 @@ class Replica(WritePath):
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
         self.awaits_record = False  # an installed snapshot is not yet recorded in the WAL
+        self.damage: LogDamaged | None = None  # why the state is lost, until it can be replaced
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
@@ -276,9 +283,10 @@ class Replica(WritePath):
         A continued sweep takes only what the last one has left. It would otherwise log entries
         back to back while a deadline passes every millisecond.
         """
-        if self.leading_term and self.sweeps and not self.is_script_running():
+        if self.leading_term and self.sweeps and not (self.is_script_running() or self.lost_state):
             now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
-            self._expirer.sweep(self, now_ms, self._sweep_prefetched)
+            with suppress(RecordDamaged):
+                self._expirer.sweep(self, now_ms, self._sweep_prefetched)
 
     # --- as the router of a node with one partition; `ClusterRouter` has the same methods ------
 
@@ -463,7 +471,7 @@ class Replica(WritePath):
     def _may_speculate(self) -> bool:
         """Return whether a batch may run speculatively: this leader has applied its whole log."""
         return (
-            self.speculative_run is None
+            not self.is_ahead
             and self.raft.role == LEADER
             and self.log_clock.is_set
             and not self.raft.is_transferring
@@ -517,6 +525,8 @@ class Replica(WritePath):
         while self.applied_index < self.raft.commit_index:
             if self.lost_state or self.awaits_record:
                 return
+            if self.raft.role != LEADER and self.store.records.is_backlogged():
+                return  # a leader refuses writes instead, and must apply those that free space
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
                 return
@@ -538,7 +548,14 @@ class Replica(WritePath):
             self._committed.popleft()
             marks = self.poison.marks
             marks[APPLYING] = entry.index
-            applied_commands += self._apply(entry, runs)
+            try:
+                applied_commands += self._apply(entry, runs)
+            except OSError as error:
+                marks[APPLYING] = 0  # the entry is not to blame
+                self.lost_state, self._reads_without_quorum = True, False
+                if isinstance(error, RecordDamaged):
+                    return
+                raise
             marks[APPLIED] = entry.index
             if self.after_entry is not None:
                 self.after_entry()
@@ -600,6 +617,15 @@ class Replica(WritePath):
         if entry.term > self.applied_term:
             self._requeue_lost(entry.term)
         batch = self._pop_own_batch(entry)
+        try:
+            return self._apply_with(entry, runs, batch)
+        except RecordDamaged:
+            if batch is not None and batch not in self.proposals.sealed:
+                batch.abandon()
+                self.proposals.mark_done(batch)
+            raise
+
+    def _apply_with(self, entry: Entry, runs: list[CommandRun] | None, batch: Batch | None) -> int:
         run, self.speculative_run = self.speculative_run, None
         outcomes: list[Outcome] | None = None
         if run is not None:
@@ -806,9 +832,17 @@ class Replica(WritePath):
         if index <= self.last_valid_index:
             return
         self.awaits_record = True
+        self._abandon_up_to(index, term)
+        if term > self.applied_term:
+            self._requeue_lost(term)
+        self.speculative_run = None
+        self._replace_keyspace(keyspace, index, term)
+        self._blocked.abandon_all()  # the outcome of the blocked calls is unknown here
+
+    def _abandon_up_to(self, index: int, term: int) -> None:
+        """Drop the batches whose entries this keyspace will not apply, and close their clients."""
         self.resolve_unproposed()
         while self.proposals.sealed and self.proposals.sealed[0].may_be_in_snapshot(index, term):
-            # This node cannot tell whether the snapshot includes these batches.
             batch = self.proposals.pop()
             self._blocked.save_unblock_commands(batch)
             batch.abandon()
@@ -816,11 +850,6 @@ class Replica(WritePath):
                 self._forwarder.window.give_up(batch.number)
             self.proposals.mark_done(batch)
             self.resolve_unproposed()
-        if term > self.applied_term:
-            self._requeue_lost(term)
-        self.speculative_run = None
-        self._replace_keyspace(keyspace, index, term)
-        self._blocked.abandon_all()  # the outcome of the blocked calls is unknown here
 
     def snapshot_recorded(self) -> None:
         """Resume applying: the WAL now durably records that recovery starts at the snapshot."""
@@ -831,13 +860,43 @@ class Replica(WritePath):
         """Recover from `lost_state` with a keyspace rebuilt from the local snapshot and log."""
         if self.lost_state:  # otherwise a leader's snapshot arrived first
             self._replace_keyspace(keyspace, index, term)
+            if self.is_sole_voter and self.raft.role != LEADER:
+                self.raft.campaign()
 
     def restore_marks(self, marks: memoryview) -> None:
         """Adopt the apply marks that the previous process left; see `respkv.log.apply_marks`."""
         self.poison.restore_marks(marks, self.applied_index)
         self.log_clock.marks = marks
-        if self.is_diverged:
+        if marks[DIVERGED]:
             self.mark_diverged()
+
+    def mark_damaged(self, damage: LogDamaged) -> None:
+        """Neither read, apply nor save from now on; a command may be half done.
+
+        A restart forgets this: the file may have been restored, and every read verifies it anyway.
+        """
+        self.damage = damage
+        self.lost_state = self.raft.lost_state = True
+        self._reads_without_quorum = self.poison.may_void = False
+
+    def drop_keyspace(self) -> None:
+        """Release the files of a state that is lost."""
+        old = self.keyspace
+        self.keyspace = Keyspace(len(old.databases), old.backing.another())
+        self.keyspace.inherit_from(old)
+        self.keyspaces_replaced += 1
+
+    def give_up_proposals(self) -> None:
+        """After `mark_damaged`, between turns: resign, and close the clients of open proposals."""
+        self.raft.resign()
+        self._sync_role()
+        self._abandon_up_to(self.raft.last_index, self.raft.term)
+        self.speculative_run = None
+        self._blocked.abandon_all()
+        if self.keyspace.local.changed is not None:
+            self.keyspace.local.changed = [None]  # clients' caches would miss the next changes
+            self.notify_changes(None)
+        self.log_writer.touch(self)
 
     def mark_diverged(self) -> None:
         """Mark the state as diverged: neither serve nor lead until a leader's snapshot arrives."""
@@ -850,7 +909,7 @@ class Replica(WritePath):
     @property
     def is_diverged(self) -> bool:
         """Whether the local snapshot is wrong, and with it every state derived from it."""
-        return self.poison.marks[DIVERGED] != 0
+        return self.poison.marks[DIVERGED] != 0 or self.damage is not None
 
     @property
     def last_valid_index(self) -> int:
@@ -870,6 +929,11 @@ class Replica(WritePath):
         self._probed_index = 0
         self.poison.moved_to(index)
         self.poison.marks[DIVERGED] = 0
+        if not self.poison.may_void:
+            self.runtime.storage.damage_repairs += 1
+            logger.info("partition %d is repaired", self.partition)
+        self.damage, self.poison.may_void = None, True
+        self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
         self.lost_state = self.raft.lost_state = False
         self.log_writer.touch(self)
 

@@ -11,6 +11,8 @@ from respkv.errors import CommandError
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
 from respkv.node.cluster import coordinator as product
+from respkv.node.damage_watch import DamageWatch
+from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.codec import PeerMessage
@@ -26,7 +28,6 @@ from respkv.steps import Steps, finish
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
 LOG_CACHE_BYTES = 1 << 10  # a few entries, so that any lagging follower is served from disk
-DISK_FULL = b"MISCONF no room for another segment of the log"
 BOOTSTRAP_RETRY = 50 * MILLISECOND
 JOIN_RETRY = 500 * MILLISECOND
 ANSWER_TIMEOUT = 2 * SECOND
@@ -120,13 +121,15 @@ class Machine(Host):
         self.apply_marks = ApplyMarks(self.disk, DIRECTORY)
         self.member = Member(self)
         self._disk_watch = DiskWatch(self.node)
+        self._disk_space = DiskSpace(self.node, SEGMENT_BYTES)
+        self._damage_watch = DamageWatch(self.node)
         self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
 
     def _open(self, opening: Steps[Wal]) -> None:
         self.wal = finish(opening)
         self.wal.cache_bytes = LOG_CACHE_BYTES
         self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
-        self.wal.when_full = self._refuse_writes_when_full
+        self.wal.when_full = self._disk_space.update_refusal
         self._bootstrap()
 
     def _join(self) -> None:
@@ -300,8 +303,11 @@ class Machine(Host):
         else:
             self.request_end_of_turn()  # retry writes that failed on a full disk
         self._disk_watch.tick()
+        self._damage_watch.tick()
         self.member.tick(self._disk_watch.is_stalled)
         self.node.users.poll()
+        self._disk_space.tick()
+        self.world.count("disks full", bool(self.node.write_refusal))
         self.node.snapshots.tick()
         self.storage.trim_cache(self.cache_bytes)
         self._prepare_spare()
@@ -309,7 +315,7 @@ class Machine(Host):
 
     def _prepare_spare(self) -> None:
         """Prepare a spare segment, and refuse writes while there is no disk space for one."""
-        path = self.wal.begin_spare()
+        path = self.wal.begin_spare() if self._disk_space.allows_spare else None
         if path is not None:
             failure = None
             try:
@@ -317,12 +323,4 @@ class Machine(Host):
             except OSError as error:
                 failure = error
             self.wal.end_spare(path, failure)
-        self._refuse_writes_when_full()
-
-    def _refuse_writes_when_full(self) -> None:
-        refusal = DISK_FULL if self.wal.full else b""
-        replicas = self.replicas()
-        if refusal and any(not replica.refusals.all_writes for replica in replicas):
-            self.world.count("disks full")
-        for replica in replicas:
-            replica.refusals.refuse_writes(refusal)
+            self._disk_space.update_refusal()

@@ -25,6 +25,8 @@ PROBES: Final = 8  # records of a step that are checked for being in the page ca
 
 def needs_compaction(store: Store, tables: list[Table], ratio: float = START_RATIO) -> bool:
     """Return whether the record files exceed `ratio` times the live data, or many are small."""
+    if any([file.is_condemned for file in store.records.files.values()]):
+        return True
     allowed = ratio * sum([table.live_bytes for table in tables]) + _small_bytes(store)
     return store.records.total_bytes > allowed or len(_small_files(store)) > SMALL_FILES_MAX
 
@@ -60,11 +62,11 @@ def _compacting(
     victims = []
     for file in sorted(files, key=lambda each: live[each.slot] / each.size):
         is_sparse = live[file.slot] < (file.size if excess > 0 else file.size // 8)
-        if (is_sparse or file in small) and live[file.slot] <= copied_max:
+        if (is_sparse or file.is_condemned or file in small) and live[file.slot] <= copied_max:
             victims.append(file)
             excess -= file.size - live[file.slot]
             copied_max -= live[file.slot]
-    yield from _walking(store, tables, victims, Table.rewrite)
+    yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
     while store.is_checkpointing:  # it may have the old addresses
         yield PAUSED
     for file in victims:
@@ -74,13 +76,16 @@ def _compacting(
     store.volume.compactions += 1
 
 
-def scrubbing(store: Store, tables: list[Table]) -> Work[None]:
-    """Read every live record, and the other files of the last checkpoint.
+def scrubbing(
+    store: Store, tables: list[Table], read: Callable[[Table, list[int]], None] | None = None
+) -> Work[None]:
+    """Read every live record, with `read` if it is given, and the other files of the last checkpoint.
 
     Raises:
         RecordDamaged, LogDamaged: one of them is damaged.
     """
-    yield from _walking(store, tables, list(store.records.files.values()), _read_all)
+    files = list(store.records.files.values())
+    yield from _walking(store, tables, files, read or _read_all, STEP_COST)
     for name in [*store.indexes, *store.attachments]:
         if name in store.indexes or name in store.attachments:
             for chunk in read_file(store.volume, name):
@@ -97,6 +102,7 @@ def _walking(
     tables: list[Table],
     files: list[RecordFile],
     visit: Callable[[Table, list[int]], None],
+    cost_max: int,
 ) -> Work[None]:
     """Visit the positions whose records are in `files`, once those are in the page cache."""
     records = store.records
@@ -108,7 +114,7 @@ def _walking(
         while (end := min(end, table.count)) and not table.is_dropped:
             if not is_prefetched:
                 owed = COST_PER_APPENDED_BYTE * (records.appended_bytes - appended)
-                cost = min(STEP_COST + owed, STEP_COST_MAX)
+                cost = min(STEP_COST + owed, cost_max)
             start, positions = table.in_files(end, wanted, cost)
             probed = map(table.address, positions[:: len(positions) // PROBES + 1])
             if not is_prefetched and any(records.file_at(at).is_cold(at) for at in probed):

@@ -1,8 +1,14 @@
-"""The error of a read that meets damaged data."""
+"""Tells damaged data from the other reasons for which a file operation fails."""
 
 import errno
+from typing import Final
 
 from respkv.log.damage import LogDamaged
+from respkv.log.spares import DISK_FULL_ERRNOS
+
+# The last two are what Linux file systems report for a failed checksum and for corrupt metadata.
+DAMAGE_ERRNOS: Final = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", 0))
+NO_DESCRIPTOR_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 
 
 class RecordDamaged(OSError):
@@ -11,3 +17,19 @@ class RecordDamaged(OSError):
     def __init__(self, damage: LogDamaged) -> None:
         super().__init__(errno.EIO, str(damage))
         self.damage = damage
+
+
+def damage_in(error: LogDamaged | OSError, path: str) -> LogDamaged:
+    """Return the damage that made a read at or below `path` fail; raise any other error again."""
+    if isinstance(error, LogDamaged):
+        return error.with_traceback(None)
+    if isinstance(error, RecordDamaged):
+        return error.damage
+    if error.errno not in DAMAGE_ERRNOS:
+        raise error
+    return LogDamaged(error.filename or path, 0, f"it cannot be read ({error.strerror})")
+
+
+def is_shortage(error: OSError) -> bool:
+    """Return whether disk space, descriptors or memory were lacking, so that a retry may work."""
+    return error.errno in (*DISK_FULL_ERRNOS, *NO_DESCRIPTOR_ERRNOS, errno.ENOMEM)

@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Final
 from xxhash import xxh32_digest
 
 from respkv.log.damage import LogDamaged
-from respkv.log.spares import is_disk_full
-from respkv.storage.damage import RecordDamaged
+from respkv.storage.damage import DAMAGE_ERRNOS, RecordDamaged, is_shortage
 from respkv.storage.volume import RECORDS, FileSet, Volume
 
 if TYPE_CHECKING:
@@ -61,6 +60,7 @@ class RecordFile:
         self.written = size
         self.synced = size
         self.buffer = bytearray()
+        self.is_condemned = False  # deleted or truncated: compaction saves what can still be read
         self.volume.record_files += 1
         self._fetched_base: int = self.volume.record_files << OFFSET_BITS  # slots are reused
 
@@ -81,6 +81,8 @@ class RecordFile:
             try:
                 record = self.volume.file(self.name).read_at(offset, size)
             except OSError as error:
+                if error.errno not in DAMAGE_ERRNOS:
+                    raise
                 raise self._damaged(offset, f"it cannot be read ({error.strerror})") from None
         body = record[: size - CHECKSUM_BYTES]
         if len(record) != size or not record.endswith(_checksum(body, self.salt + offset)):
@@ -178,6 +180,13 @@ class Records:
                 self._write(file)
         return not self.is_stalled
 
+    def is_backlogged(self) -> bool:
+        """Return whether so much waits in memory for disk space that the owner must stop adding."""
+        if not self.is_stalled or self._file_set is None:
+            return False
+        unwritten = sum([file.size - file.written for file in self.files.values()])
+        return unwritten > self._file_set.volume.unwritten_bytes_max
+
     def end_file(self) -> None:
         """Append the next record to a new file."""
         file, self._active = self._active, None
@@ -222,7 +231,7 @@ class Records:
             file.write()
         except OSError as error:
             self.is_stalled = True
-            if not is_disk_full(error):
+            if not is_shortage(error):
                 file.volume.failure = error.with_traceback(None)
 
 

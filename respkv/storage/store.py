@@ -1,5 +1,6 @@
 """A store: tables that share their record files and their checkpoints."""
 
+from contextlib import closing
 from typing import Final
 
 from respkv.log.damage import LogDamaged
@@ -97,10 +98,23 @@ class Store:
         for file in list(self.records.files.values()):
             self.records.retire(file)
 
+    def condemn_incomplete(self) -> list[LogDamaged]:
+        """Condemn the record files that were deleted or truncated, which reads may not notice."""
+        found = []
+        for file in self.records.files.values():
+            try:
+                if file.written and not file.is_condemned:
+                    self.check_size(file.name, file.written)
+            except LogDamaged as damage:
+                file.is_condemned = True
+                found.append(damage)
+        return found
+
     def check_size(self, name: str, size: int) -> None:
         """Raise `LogDamaged` if a record file is missing, or shorter than `size`."""
         try:
-            found = self.volume.file(name).size()
+            with closing(self.volume.fs.open(self.volume.path(name))) as file:
+                found = file.size()
         except FileNotFoundError:
             raise LogDamaged(self.volume.path(name), 0, "the file is missing") from None
         if found < size:

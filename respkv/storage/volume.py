@@ -7,6 +7,7 @@ from typing import Final
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
 from respkv.steps import Work
+from respkv.storage.damage import NO_DESCRIPTOR_ERRNOS
 
 RECORDS: Final = "records"
 INDEX: Final = "index"
@@ -15,6 +16,7 @@ KINDS: Final = (RECORDS, INDEX, ATTACHMENT)
 
 OPEN_FILES_MAX: Final = 512
 FILE_BYTES_MIN: Final = 4 << 20
+UNWRITTEN_BYTES_MAX: Final = 64 << 20
 BUFFER_BYTES: Final = 64 << 10
 
 
@@ -26,6 +28,7 @@ class Volume:
         self.directory = directory
         self.file_bytes_min = FILE_BYTES_MIN  # record files grow with their store
         self.buffer_bytes = BUFFER_BYTES  # of records that are written together
+        self.unwritten_bytes_max = UNWRITTEN_BYTES_MAX  # of one store, while the disk is full
         self.open_files_max = OPEN_FILES_MAX
         # A write has failed, and not for lack of space. Appending never raises, so the owner checks.
         self.failure: OSError | None = None
@@ -47,12 +50,29 @@ class Volume:
         """Return an open file, which the next call may close. Threads open their own."""
         file = self._open.get(name)
         if file is None:
-            if len(self._open) >= self.open_files_max:
+            while len(self._open) >= self.open_files_max:
                 self.close(next(iter(self._open)))
-            file = self._open[name] = self.fs.open(self.path(name), create)
+            try:
+                file = self.fs.open(self.path(name), create)
+            except OSError as error:
+                if error.errno not in NO_DESCRIPTOR_ERRNOS or not self._open:
+                    raise
+                self.close(next(iter(self._open)))
+                return self.file(name, create)
+            self._open[name] = file
             if not self.reads_ahead:
                 self.fs.advise_random(file)
         return file
+
+    def size_of(self, name: str) -> int:
+        """Return the size of a file; 0 if it cannot be opened."""
+        try:
+            file = self.fs.open(self.path(name))
+        except OSError:
+            return 0
+        size = file.size()
+        file.close()
+        return size
 
     def close(self, name: str) -> None:
         """Close a file, if it is open."""

@@ -113,6 +113,14 @@ class Cache:
         """Return the size of all keys and values, cached or not."""
         return self._cold_bytes + self._evictable_bytes + self.pinned_bytes
 
+    def dirty_bytes(self) -> int:
+        """Estimate what the next checkpoint writes for the dirty values."""
+        if not self.dirty_count:
+            return 0
+        pinned = [cached.size for cached in self._pinned if cached.dirty_in != CLEAN]
+        share = (self.dirty_count - len(pinned)) / max(len(self._evictable), 1)
+        return sum(pinned) + int(share * self._evictable_bytes)
+
     def is_complete(self) -> bool:
         """Return whether all keys are cached."""
         return len(self.by_key) == self.table.count
@@ -383,6 +391,21 @@ class Cache:
         if not cached.is_pinned:  # it takes less memory now, so it gets a record before eviction
             self.will_change(cached)
         return cached
+
+    def rewrite(self, position: int) -> bool:
+        """Replace a damaged record, by the next checkpoint; return False if it is not cached."""
+        cached = self.by_position.get(position)
+        if cached is not None:
+            self.will_change(cached)
+            self.resize(cached)
+            if not cached.is_pinned:
+                self._write(cached)
+        return cached is not None
+
+    def rewrite_attached(self) -> None:
+        """Make the next checkpoint keep none of the attachments."""
+        for key in list(self._attached):
+            self.will_change(self.by_key[key])
 
     def _write_if_pending(self, cached: CachedKey) -> None:
         if self.pending_count and cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:

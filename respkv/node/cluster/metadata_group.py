@@ -8,6 +8,7 @@ gossip.
 import json
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 from respkv.cluster.fault_tolerance import tolerance_warnings
@@ -22,6 +23,7 @@ from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
@@ -103,11 +105,10 @@ class MetadataGroup:
         replica = self._partitions.groups.get(METADATA)
         if replica is None:
             return
-        if topology_version(replica.keyspace) > self.topology.version:
-            self._learn(Topology.decode(serialized_topology(replica.keyspace)))
-        if self._proposed and replica.is_settled:
-            self._answer_proposed(serialized_topology(replica.keyspace) == self._proposed_topology)
-        if replica.serving and replica.is_settled:
+        if not replica.lost_state:
+            with suppress(RecordDamaged):
+                self._read_topology(replica)
+        if replica.serving and replica.is_settled and not replica.lost_state:
             if self._has_work():
                 self._propose_changes(replica)
         elif self._requests and not replica.leads:
@@ -199,6 +200,12 @@ class MetadataGroup:
             if current is not each.member and current.fields() != each.member.fields():
                 return True
         return False
+
+    def _read_topology(self, replica: Replica) -> None:
+        if topology_version(replica.keyspace) > self.topology.version:
+            self._learn(Topology.decode(serialized_topology(replica.keyspace)))
+        if self._proposed and replica.is_settled:
+            self._answer_proposed(serialized_topology(replica.keyspace) == self._proposed_topology)
 
     def _propose_changes(self, replica: Replica) -> None:
         before = self.topology.encode()

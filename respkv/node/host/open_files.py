@@ -6,11 +6,13 @@ from typing import Final
 from respkv.cluster.view import is_multi_node
 from respkv.config import Config
 from respkv.network.peer.transport import UNAUTHENTICATED_MAX
+from respkv.storage.volume import OPEN_FILES_MAX
 from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
-OWN_FILES: Final = 48  # the WAL, snapshots and event loop use 27; the rest is for refused clients
+OWN_FILES: Final = 48  # the WAL, snapshots and event loop use 27; refused clients need some too
+RECORD_FILES_MIN: Final = 8  # of those; record files also get what maxclients leaves
 FILES_PER_PEER: Final = 4  # one connection each way, and their replacements
 PEERS_MIN: Final = 8  # a cluster may grow
 
@@ -27,8 +29,14 @@ def clients_possible(config: Config) -> int:
     """Raise the open file limit as far as maxclients needs. Return how many clients fit."""
     own = reserved_files(config)
     needed = own + int(config["maxclients"])
-    system.allow_files(needed)
+    system.allow_files(needed + OPEN_FILES_MAX)
     return min(needed, system.files_max()) - own
+
+
+def record_files_max(config: Config) -> int:
+    """Return how many record files may be open at once."""
+    unused = system.files_max() - reserved_files(config) - int(config["maxclients"])
+    return min(RECORD_FILES_MIN + max(unused, 0), OPEN_FILES_MAX)
 
 
 def fit_clients(config: Config) -> None:

@@ -54,7 +54,8 @@ class LeadershipTransfer:
         A transfer needs no write to this disk. A stalled node does not campaign either: it could
         not persist its vote, and its higher term would only disrupt the other nodes.
         """
-        problem = "full" if self._runtime.wal.full else "stalled" if disk_is_stalled else ""
+        is_full = self._runtime.wal.full or self._runtime.storage.is_full
+        problem = "full" if is_full else "stalled" if disk_is_stalled else ""
         if problem != self._disk_problem:
             self._disk_problem = problem
             self._problem_ticks = 0

@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine
 from respkv.log.snapshot import SnapshotName
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.own_modules import run_module
+from respkv.replica.snapshots.export import DAMAGED, DAMAGED_STATUS
 from respkv.storage.volume import Volume
 from respkv.system import system
 
@@ -43,7 +44,7 @@ class ExportProcesses:
         if status:
             why = output or f"its process exited with status {status}"
             logger.error("snapshot of partition %d failed: %s", state.partition, why)
-        then("" if status else output)
+        then({0: output, DAMAGED_STATUS: DAMAGED}.get(status, ""))
 
     async def _run(self, state: SnapshotName, target: str) -> tuple[int, str]:
         directory, began = self._volume.directory, time.monotonic()

@@ -79,7 +79,7 @@ class SnapshotScheduler:
         if runtime.storage.volume.failure is not None:
             raise runtime.storage.volume.failure
         is_cramped, managers = wal.is_low_on_space(), self._managers()
-        self._follow_log_size(managers, is_cramped)
+        self._follow_log_size(managers, is_cramped or runtime.storage.is_low)
         if self.running or runtime.monotonic_ms() < self._retry_ms:
             return
         is_long = is_cramped or wal.bytes_held() >= self.due_at_bytes()
@@ -138,7 +138,8 @@ class SnapshotScheduler:
     def _passing(self, managers: list[SnapshotManager]) -> Work[None]:
         runtime = self._runtime
         is_routine = self.cause == DUE and not isinstance(self._config["snapshot-log-bytes"], int)
-        if not is_routine or runtime.wal.is_low_on_space():  # free the current segment too
+        # Free the current segment too. On a full disk, that would use up the room for deletions.
+        if not runtime.storage.is_full and (not is_routine or runtime.wal.is_low_on_space()):
             runtime.log_writer.call_when_written(lambda: self._resume(runtime.wal.roll()))
             yield from self._waiting()
         ok = True

@@ -27,6 +27,7 @@ class PoisonEntries:
     def __init__(self, partition: int, raft: Raft) -> None:
         self.marks = no_marks()
         self.halted_before = 0  # the entry that this replica refuses to apply; 0: none
+        self.may_void = True  # not for a halt that damaged files have caused
         self._partition = partition
         self._raft = raft
         self.skipped: set[int] = set()
@@ -98,7 +99,7 @@ class PoisonEntries:
         raft, index = self._raft, self.halted_before
         if not index or raft.role != LEADER or index in raft.voids or self._unhalted_voters():
             return False
-        if raft.semantics < VOID_SEMANTICS or raft.is_transferring:
+        if raft.semantics < VOID_SEMANTICS or raft.is_transferring or not self.may_void:
             return False
         raft.void(index)
         return True

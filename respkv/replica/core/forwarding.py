@@ -3,9 +3,10 @@
 The messages and their sequence numbers are in `protocol/forward.py`.
 """
 
-from respkv.commands.table import WRITE
+from respkv.commands.table import FREES, WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
+from respkv.replica.admission import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.batch import QUEUED, SENT, Batch
 from respkv.replica.core.base import ReplicaBase
@@ -120,7 +121,7 @@ class Forwarder:
         if message.term != replica.leading_term:
             return
         if self.window.accept(message):
-            if replica.refusals.flags & WRITE and (message.payload or replica.refusals.busy):
+            if replica.refusals.flags & WRITE and not _is_exempt(replica, message):
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
             else:
                 self.arrived.append(message)
@@ -169,6 +170,17 @@ class Forwarder:
         for batch in self._proposals.sealed:
             if batch.origin is not None and not batch.is_in_flight:
                 batch.items, batch.origin = [], None
+
+
+def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:
+    """Return whether a forwarded batch is accepted although writes are refused."""
+    if not message.payload:
+        return not replica.refusals.busy
+    return (
+        replica.refusals.exempts(FREES)
+        and not message.is_speculative
+        and only_frees(message.payload)
+    )
 
 
 def answer_forward(

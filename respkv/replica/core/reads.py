@@ -7,7 +7,15 @@ from typing import Final
 from respkv.commands.table import Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.consensus.raft import Raft
-from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, ScriptTooSlow, TryAgain
+from respkv.errors import (
+    CommandError,
+    DataDamaged,
+    LogTimeBehind,
+    NotLeader,
+    NotReady,
+    ScriptTooSlow,
+    TryAgain,
+)
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
@@ -16,6 +24,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.expiry import Expirer
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Peers, Runtime
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply
 
 LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; send READWRITE"
@@ -97,6 +106,9 @@ class ReadPath(ReplicaBase):
                     keyspace.node.command_stats.fail(handler, argv)
                 if ends is not None:
                     ends.append(keyspace.node.command_stats.clock())
+        except RecordDamaged:
+            replies += [DataDamaged() for _ in argvs[len(replies) :]]
+            ends = None
         except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
             is_complete = False
         if replies:
@@ -128,6 +140,8 @@ class ReadPath(ReplicaBase):
                 return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
             except ScriptTooSlow:
                 return CommandError(LONG_ON_FOLLOWER)
+            except RecordDamaged:
+                return DataDamaged()
 
         # The client's writes from when this replica was the leader come first.
         if client.batch_serial > self.proposals.done_serial:
@@ -233,6 +247,9 @@ class ReadPath(ReplicaBase):
             remaining = argvs[len(replies) :]
         except ScriptTooSlow:
             remaining = argvs[len(replies) :]  # in a batch, the script can be paused
+        except RecordDamaged:
+            replies += [DataDamaged() for _ in argvs[len(replies) :]]
+            ends = None
         if replies:
             keyspace.node.command_stats.record(
                 handler, argvs, len(replies), began, client, ends, replies
@@ -266,7 +283,7 @@ class ReadPath(ReplicaBase):
         run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
         try:
             replies = [execute(run, keyspace, argv) for argv in argvs]
-        except (LogTimeBehind, ScriptTooSlow):
+        except (LogTimeBehind, ScriptTooSlow, RecordDamaged):
             return False
         if not self._use_lease():
             return False
@@ -333,7 +350,7 @@ class ReadPath(ReplicaBase):
                 if client is None:
                     continue
                 awaited = kind == AWAITED_READ
-                if client.batch_serial > self.proposals.done_serial:
+                if client.batch_serial > self.proposals.done_serial or self.lost_state:
                     # An earlier read of this client waits for log time to move: stay behind it.
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:

@@ -13,11 +13,13 @@ from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.semantics import CHECKPOINT_SEMANTICS
 from respkv.steps import PAUSED, Work
+from respkv.storage.damage import is_shortage
 
 logger = logging.getLogger("respkv")
 
 ALWAYS_DIGESTED_BYTES: Final = 1 << 20  # of data; such a digest takes milliseconds
 COMMIT_WAIT_MS: Final = 5_000  # for a speculatively executed batch
+DELETION_WAIT_MS: Final = 5_000  # for followers to take a mass deletion
 FOLLOWER_WAIT_MS: Final = 1_000  # of a checkpoint that someone waits for
 
 
@@ -29,6 +31,7 @@ class Checkpointer:
         # Reasons for a checkpoint, whatever the size of the log:
         self.is_wanted = False  # a follower waits for it
         self.frees_space = False
+        self.must_rewrite = False  # the last one is damaged
         self._wants_digest = False
         self.rewritten_bytes = 0  # by the last one; see `KeyspaceCheckpoint.writing`
         self.is_sending = False  # a snapshot, whose receiver will need the log after it
@@ -40,6 +43,9 @@ class Checkpointer:
         self._served: list[Callable[[bool], None]] = []  # by the running one
         self._requested_ms = 0
         self._is_urgent = False
+        self._is_rewriting = False
+        self._peak_bytes = 0  # of the data, since the last mass deletion
+        self._deletion_index = self._deletion_ms = 0
         self._leader_index = 0  # at which the leader takes a digest
 
     @property
@@ -54,7 +60,8 @@ class Checkpointer:
     def is_due(self, is_log_long: bool) -> bool:
         """Return whether the node should call `save`."""
         has_reason = self.is_wanted or (
-            (is_log_long or self.frees_space or self._wants_digest) and not self.job.is_running
+            (is_log_long or self.frees_space or self.must_rewrite or self._wants_digest)
+            and not self.job.is_running
         )
         return has_reason and self._is_useful() and self._is_possible()
 
@@ -65,14 +72,19 @@ class Checkpointer:
             return replica.applied_index > saved.base.index
         if not saved.base.index or saved.base.index in saved.pinned:
             return False
-        return replica.store.retired_bytes > 0 or not saved.has_checkpoint(saved.base)
+        return (
+            self.must_rewrite
+            or replica.store.retired_bytes > 0
+            or not saved.has_checkpoint(saved.base)
+        )
 
     def _is_possible(self) -> bool:
         """Return whether the state is right, apart from a speculatively executed batch."""
         replica = self._replica
         # After a restart, a replica must know whether it has skipped the entry that a VOID names.
         has_voids = any([by > replica.applied_index for by in replica.raft.voids.values()])
-        return not (replica.lost_state or replica.awaits_record or has_voids)
+        lacks_file = any([file.is_condemned for file in replica.store.records.files.values()])
+        return not (lacks_file or replica.lost_state or replica.awaits_record or has_voids)
 
     def save(self, then: Callable[[bool], None], is_urgent: bool) -> None:
         """Save all that is applied by now, and call `then` with whether that has succeeded.
@@ -139,6 +151,11 @@ class Checkpointer:
         takes_digest = follows or is_cheap or (self._wants_digest and replica.leads)
         self._served, self._requests = self._requests, []
         self.is_wanted = self.frees_space = self._wants_digest = False
+        self._is_rewriting, self.must_rewrite = self.must_rewrite, False
+        if self._is_rewriting:
+            replica.store.use_files({}, replica.store.attachments)
+            for database in keyspace.databases:
+                database.cache.rewrite_attached()
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, is_cheap),
@@ -163,9 +180,13 @@ class Checkpointer:
             if not needs_file:
                 self._storage.raise_format()
         except OSError as error:
-            if not is_disk_full(error):
+            if isinstance(error, FileNotFoundError):
+                self._saved.is_suspect = True
+            elif not is_shortage(error):
                 raise
-            logger.error("not enough disk space for a checkpoint of partition %d", state.partition)
+            why = "not enough disk space" if is_disk_full(error) else error
+            logger.error("checkpoint of partition %d failed: %s", state.partition, why)
+            self.must_rewrite |= self._is_rewriting
             self._answer_served(False)
             return
         self._close_checkpoint()
@@ -178,10 +199,14 @@ class Checkpointer:
                 )
             while awaits_digest and not digests:
                 yield PAUSED
-            if needs_file and not digests[0]:
+            if awaits_digest and not digests[0] and (needs_file or self._saved.is_suspect):
+                self.must_rewrite |= self._is_rewriting
                 self._answer_served(False)
                 return
             yield from self._truncating(state)
+        if self._is_rewriting:
+            self._storage.damage_repairs += 1
+            logger.info("partition %d is repaired", state.partition)
         self._answer_served(True)
 
     def _digested(
@@ -221,10 +246,27 @@ class Checkpointer:
             waited_ms = self._replica.runtime.monotonic_ms() - self._requested_ms
             return bool(lagging) and waited_ms < FOLLOWER_WAIT_MS
         if lagging or self.is_sending:  # loading a large value makes a follower silent
-            return storage.waits_for_lagging
+            return storage.waits_for_lagging and not self._is_deletion_stuck()
         # A new leader's match is 0. A follower that is known to need a transfer gains nothing.
         may_catch_up = any([not 0 < matches[peer] < raft.log.base_index for peer in behind])
         return may_catch_up and storage.waits_for_silent
+
+    def watch_size(self) -> None:
+        """Notice a mass deletion. A follower with a full disk can take it only as a snapshot."""
+        replica, used = self._replica, self._replica.keyspace.used_bytes()
+        self._peak_bytes = max(self._peak_bytes, used)
+        if used + self._storage.volume.file_bytes_min < self._peak_bytes * 3 // 4:
+            self._peak_bytes, self._deletion_index = used, replica.applied_index
+            self._deletion_ms = replica.runtime.monotonic_ms()
+        self.frees_space |= not self.job.is_running and self._is_deletion_stuck()
+
+    def _is_deletion_stuck(self) -> bool:
+        raft, index = self._replica.raft, self._deletion_index
+        waited_ms = self._replica.runtime.monotonic_ms() - self._deletion_ms
+        if index <= self._saved.base.index or waited_ms < DELETION_WAIT_MS:
+            return False
+        behind = {peer for peer, lag in raft.lags().items() if raft.last_index - lag < index}
+        return bool(behind.difference(raft.silent_peers()))
 
     def record(self, state: SnapshotName, configuration: bytes, then: Callable[[], None]) -> None:
         """Let the log begin after a saved state; call `then` once that is durable."""

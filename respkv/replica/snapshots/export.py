@@ -5,6 +5,7 @@ This uses only files, so it can run in a child process. It verifies every record
 
 from collections.abc import Iterator
 from contextlib import closing
+from typing import Final
 
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
@@ -15,6 +16,10 @@ from respkv.log.snapshot import SnapshotName, snapshot_head
 from respkv.steps import Work
 from respkv.storage.chunk_files import writing_file
 from respkv.storage.volume import FileSet
+
+# How a child process reports a damaged checkpoint: its exit status, and in place of the digest.
+DAMAGED_STATUS: Final = 3
+DAMAGED: Final = "damaged"
 
 
 def exporting(file_set: FileSet, state: SnapshotName, target: str) -> Work[str]:

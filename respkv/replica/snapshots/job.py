@@ -5,6 +5,7 @@ from functools import partial
 
 from respkv.replica.runtime import Runtime
 from respkv.steps import PAUSED, Steps, Work
+from respkv.storage.damage import RecordDamaged
 
 
 class Job:
@@ -50,7 +51,7 @@ class Job:
         while is_wanted():
             try:
                 step = next(work) if failure is None else work.throw(failure)
-            except StopIteration:
+            except (StopIteration, RecordDamaged):  # the read has begun the repair
                 break
             failure = None
             if not isinstance(step, int):

@@ -11,7 +11,8 @@ from respkv.consensus.raft import LEADER
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
-from respkv.log.snapshot import SnapshotName, all_names, read_snapshot, snapshot_name
+from respkv.log.damage import LogDamaged
+from respkv.log.snapshot import SnapshotName, all_names, snapshot_name
 from respkv.log.spares import is_disk_full
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
@@ -24,9 +25,12 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.reclaimer import Reclaimer
-from respkv.replica.snapshots.saved_states import SavedStates, loading_state
+from respkv.replica.snapshots.repair import Repair
+from respkv.replica.snapshots.saved_states import SavedStates, loading_state, snapshot_chunks
+from respkv.replica.snapshots.scrubber import Scrubber
 from respkv.replica.snapshots.transfer_files import IncomingSnapshot, OutgoingSnapshot
 from respkv.steps import Steps, Work
+from respkv.storage.damage import damage_in, is_shortage
 
 logger = logging.getLogger("respkv")
 
@@ -58,10 +62,18 @@ class SnapshotManager:
         self._receiver: IncomingSnapshot | None = None
         self._receive_after_ms = 0
         self._loading = Job(replica.runtime)  # receives or opens a state to replace the replica's
+        self.repair = Repair(replica, self.saved, self._rebuild_if_lost)
+        self.scrubber = Scrubber(replica, self.saved, self.checkpointer, self.repair)
+
+    @property
+    def damage(self) -> LogDamaged | None:
+        """The damage that this replica cannot repair by itself."""
+        return self._replica.damage or self.scrubber.damage
 
     def close(self, then: Callable[[], None]) -> None:
         """Stop when the replica leaves this node; call `then` once nothing uses its files."""
         self.saved.is_closed = True
+        self.saved.file_set.on_damage = None
         for sender in self._senders.values():
             sender.source.close()
         self.checkpointer.tick()
@@ -69,7 +81,7 @@ class SnapshotManager:
 
     def _when_idle(self, then: Callable[[], None]) -> None:
         jobs = self.checkpointer.job, self.saved.job, self.reclaimer.compaction, self._loading
-        for job in jobs:
+        for job in (*jobs, self.repair.job, self.scrubber.job):
             if job.is_running:
                 job.when_ended.append(lambda: self._when_idle(then))
                 job.wake()
@@ -107,10 +119,21 @@ class SnapshotManager:
 
         self._loading.start(loading(backing), lambda: not self.saved.is_closed, ended)
 
-    def _rebuilding(self, state: SnapshotName, backing: Backing) -> Work[None]:
-        """Reopen the last saved state, after a speculatively executed batch failed to commit."""
+    def _rebuild_if_lost(self) -> None:
         replica = self._replica
-        keyspace = yield from loading_state(backing, state, len(replica.keyspace.databases))
+        if replica.lost_state and not (
+            replica.is_diverged or self._loading.is_running or self.checkpointer.job.is_running
+        ):
+            self._load(self.saved.base, partial(self._rebuilding, self.saved.base))
+
+    def _rebuilding(self, state: SnapshotName, backing: Backing) -> Work[None]:
+        """Reopen the last saved state, after damage or a speculative run that did not commit."""
+        replica = self._replica
+        try:
+            keyspace = yield from loading_state(backing, state, len(replica.keyspace.databases))
+        except (LogDamaged, OSError) as error:
+            self.repair.begin(damage_in(error, self._directory))
+            return
         if not replica.is_diverged:
             replica.state_rebuilt(keyspace, state.index, state.term)
 
@@ -132,10 +155,9 @@ class SnapshotManager:
         replica = self._replica
         self.checkpointer.tick()
         self.reclaimer.tick()
-        if replica.lost_state and not (
-            replica.is_diverged or self._loading.is_running or self.checkpointer.job.is_running
-        ):
-            self._load(self.saved.base, partial(self._rebuilding, self.saved.base))
+        self.repair.tick()
+        self.scrubber.tick()
+        self._rebuild_if_lost()
         for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
             if self.saved.base.index >= index:
                 self._waiting_peers[peer] = None
@@ -162,7 +184,11 @@ class SnapshotManager:
                 self._stop_sending(peer, False)
             elif sender.is_held:
                 self._send_next(sender)
-            elif sender.tick():
+            elif not sender.tick():
+                continue
+            elif not sender.offset and sender.source.index < self.saved.base.index:
+                self._stop_sending(peer, False)  # the follower may have room for the newer one
+            else:
                 self._send(sender)
 
     def _serve_waiting_peers(self) -> None:
@@ -173,7 +199,7 @@ class SnapshotManager:
                 del self._waiting_peers[peer]
             elif state.index < raft.log.base_index:
                 self.checkpointer.is_wanted = True  # a sole voter discards applied entries
-            elif peer in raft.silent_peers() or self._is_exporting:
+            elif peer in raft.silent_peers() or self._is_exporting or self.scrubber.is_urgent:
                 continue
             elif self.saved.has_snapshot(state):
                 del self._waiting_peers[peer]
@@ -219,6 +245,9 @@ class SnapshotManager:
             return
         if ack.done:
             self._stop_sending(ack.sender, True)
+        elif not ack.offset:  # the follower has discarded the file; if it was whole, as damaged
+            self.saved.is_suspect |= sender.offset + CHUNK_BYTES >= sender.source.size
+            self._stop_sending(ack.sender, False)
         elif sender.acknowledged(ack):
             self._send_next(sender)
 
@@ -259,6 +288,10 @@ class SnapshotManager:
         receiver = self._receiver
         if receiver is None or not receiver.is_continued_by(chunk):
             self._abandon_receiver()
+            if chunk.offset:
+                self._acknowledge(chunk, 0, done=False)
+            if chunk.offset or not self.repair.make_room(chunk.size):
+                return
             state = SnapshotName(snapshot_name(self.partition, chunk.index, chunk.log_term))
             receiver = self._receiver = IncomingSnapshot(self.saved.file_set, state, chunk)
         if receiver.add(chunk):  # the replica may change meanwhile, so the chunk is checked again
@@ -273,11 +306,10 @@ class SnapshotManager:
         try:
             yield from receiver.writing()
         except OSError as error:
-            if not is_disk_full(error):
+            if not is_shortage(error):
                 raise
-            logger.error(
-                "not enough disk space to receive a snapshot of partition %d", self.partition
-            )
+            why = "not enough disk space" if is_disk_full(error) else error
+            logger.error("cannot receive a snapshot of partition %d: %s", self.partition, why)
             self._abandon_receiver()
             self._receive_after_ms = self._replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
 
@@ -290,10 +322,6 @@ class SnapshotManager:
         replica, state = self._replica, receiver.state
         receiver.finish()
         self._receiver = None
-        if self.saved.has_checkpoint(state):  # it has diverged, and would be opened instead
-            self._fs.sync_directory(self._directory)
-            self.saved.file_set.remove_manifest(state.checkpoint)
-            self._fs.sync_directory(self._directory)
         self.saved.snapshot_used_ms = replica.runtime.monotonic_ms()
         self._load(state, partial(self._installing, chunk, state))
 
@@ -303,8 +331,14 @@ class SnapshotManager:
         """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
         yield partial(self._fs.sync_directory, self._directory)
-        chunks = read_snapshot(self._fs, self._directory, state.name)
-        keyspace = yield from load_state_incrementally(chunks, backing)
+        try:
+            keyspace = yield from load_state_incrementally(snapshot_chunks(backing, state), backing)
+        except (LogDamaged, OSError) as error:
+            self._discard(chunk, state, error)
+            return
+        if self.saved.has_checkpoint(state):  # it is wrong, and would be opened instead
+            self.saved.file_set.remove_manifest(state.checkpoint)
+            yield partial(self._fs.sync_directory, self._directory)
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
         # A halted replica needs only the state: its log already reaches the snapshot's index.
         if replica.raft.role == LEADER or not (
@@ -324,6 +358,20 @@ class SnapshotManager:
             self._acknowledge(chunk, chunk.size, done=True)
 
         self.checkpointer.record(state, chunk.configuration, durable)
+
+    def _discard(
+        self, chunk: SnapshotChunk, state: SnapshotName, error: LogDamaged | OSError
+    ) -> None:
+        """Delete a received snapshot that cannot be loaded; the leader checks its file meanwhile."""
+        is_short = isinstance(error, OSError) and is_shortage(error)
+        why = error if is_short else damage_in(error, self._directory).description
+        logger.error(
+            "partition %d: a snapshot from the leader is discarded: %s", self.partition, why
+        )
+        if self.saved.has_snapshot(state):
+            self.saved.remove_snapshot(state)
+        self._receive_after_ms = self._replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
+        self._acknowledge(chunk, 0, done=False)
 
     def _acknowledge(self, chunk: SnapshotChunk, offset: int, done: bool) -> None:
         raft = self._replica.raft

@@ -6,10 +6,15 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.saved_states import SavedStates
-from respkv.storage.compaction import compacting, needs_compaction
+from respkv.storage.compaction import GOAL_RATIO, START_RATIO, compacting, needs_compaction
+from respkv.storage.damage import is_shortage
 
 CHECK_TICKS: Final = 5
 SNAPSHOT_KEPT_MS: Final = 60_000  # after its last use, beside a checkpoint of the same state
+SNAPSHOT_KEPT_LOW_MS: Final = 1_000  # while disk space is low
+# When compaction starts and ends while disk space is low, and while writes are refused.
+LOW_RATIOS: Final = (1.2, 1.1)
+FULL_RATIOS: Final = (1.02, 1.0)
 RETIRED_BYTES_MAX: Final = 32 << 20  # while entries are applied; more bring a checkpoint forward
 FLUSH_UNDO_MS: Final = 600_000  # a checkpoint ends the chance to undo a flush without a backup
 FLUSH_UNDO_FREE_BYTES: Final = 1 << 30
@@ -26,6 +31,7 @@ class Reclaimer:
         self._checkpointer = checkpointer
         self._ticks = replica.partition  # the partitions of a node take turns
         self._checked_index = -1
+        self._attempt = (0, 0, 0.0)  # of the last compaction: garbage, room and goal
         self._checked_tables = replica.keyspace.tables()
         self._flushed_index = self._flushed_ms = 0  # when the last flush was noticed
 
@@ -33,12 +39,13 @@ class Reclaimer:
         """Start the work that is due."""
         self.delete_obsolete()
         records = self._replica.store.records
-        if records.is_stalled:
-            records.flush()
+        if records.is_stalled and records.flush():
+            self._replica.log_writer.touch(self._replica)  # it may have stopped applying
         self.compaction.wake()
         self._ticks += 1
         if self._ticks % CHECK_TICKS == 0 and not self._replica.lost_state:
             self._compact()
+            self._checkpointer.watch_size()
             self._request_checkpoint()
             self._remove_idle_snapshot()
 
@@ -48,17 +55,44 @@ class Reclaimer:
         if file_set.obsolete and not self.deletion.is_running:
             self.deletion.start(file_set.deleting(), lambda: True, lambda: None)
 
+    def garbage_bytes(self) -> int:
+        """Return the space that a compaction and a checkpoint could free, at most."""
+        store, keyspace = self._replica.store, self._replica.keyspace
+        live = sum([table.live_bytes for table in keyspace.tables()])
+        pinned = sum([database.cache.pinned_bytes for database in keyspace.databases])
+        detached = max(sum(store.attachments.values()) - pinned, 0)
+        return store.records.total_bytes - live + store.retired_bytes + detached
+
     def _compact(self) -> None:
-        replica, store = self._replica, self._replica.store
-        if store.records.total_bytes and not self.compaction.is_running:
-            tables = replica.keyspace.tables()
-            if needs_compaction(store, tables):
-                room = store.volume.fs.free_bytes(store.volume.directory) // 2
-                self.compaction.start(
-                    compacting(store, tables, max(room, 0)),
-                    lambda: not (store.is_closed or self._saved.is_closed),
-                    lambda: None,
-                )
+        replica, store, storage = self._replica, self._replica.store, self._replica.runtime.storage
+        if not store.records.total_bytes or self.compaction.is_running:
+            return
+        start, goal = START_RATIO, GOAL_RATIO
+        if storage.is_low:
+            if storage.compactions_running:
+                return  # each may use half of the free space
+            start, goal = FULL_RATIOS if replica.refusals.all_writes else LOW_RATIOS
+        tables = replica.keyspace.tables()
+        if not needs_compaction(store, tables, start):
+            return
+        free = store.volume.fs.free_bytes(store.volume.directory)
+        room = 0 if store.records.is_stalled else max(free // 2, 0)
+        attempt = self.garbage_bytes(), room, goal
+        if storage.is_low and attempt == self._attempt:
+            return  # it would achieve nothing again
+        self._attempt = attempt
+        storage.compactions_running += 1
+
+        def is_wanted() -> bool:
+            copies_to_memory = room and store.records.is_stalled
+            return not (
+                store.is_closed or self._saved.is_closed or replica.lost_state or copies_to_memory
+            )
+
+        self.compaction.start(compacting(store, tables, room, goal), is_wanted, self._compacted)
+
+    def _compacted(self) -> None:
+        self._replica.runtime.storage.compactions_running -= 1
 
     def _request_checkpoint(self) -> None:
         """Only a checkpoint releases retired files, or the snapshot that the state came from."""
@@ -69,9 +103,16 @@ class Reclaimer:
             return
         if checkpointer.job.is_running or (checkpointer.keeps_snapshots and not is_idle):
             return
-        allowed = 0 if is_idle else RETIRED_BYTES_MAX + checkpointer.rewritten_bytes
-        if replica.store.retired_bytes > allowed or (
-            saved.base.index and not saved.has_checkpoint(saved.base)
+        allowed = (
+            0
+            if is_idle or replica.runtime.storage.is_low
+            else RETIRED_BYTES_MAX + checkpointer.rewritten_bytes
+        )
+        is_full = bool(replica.refusals.all_writes)  # deleted attachments count too, then
+        if (
+            is_full
+            or replica.store.retired_bytes > allowed
+            or (saved.base.index and not saved.has_checkpoint(saved.base))
         ):
             checkpointer.frees_space = True
 
@@ -86,20 +127,26 @@ class Reclaimer:
         return (
             self._saved.base.index < self._flushed_index
             and now_ms - self._flushed_ms < FLUSH_UNDO_MS
-            and not (wal.full or records.is_stalled)
+            and not (wal.full or replica.runtime.storage.is_low)
             and volume.fs.free_bytes(volume.directory) > FLUSH_UNDO_FREE_BYTES
         )
 
     def _remove_idle_snapshot(self) -> None:
         saved, runtime = self._saved, self._replica.runtime
+        kept_ms = SNAPSHOT_KEPT_LOW_MS if runtime.storage.is_low else SNAPSHOT_KEPT_MS
         if (
             saved.snapshot_used_ms is not None
-            and runtime.monotonic_ms() - saved.snapshot_used_ms > SNAPSHOT_KEPT_MS
+            and runtime.monotonic_ms() - saved.snapshot_used_ms > kept_ms
             and not (self._checkpointer.keeps_snapshots or self._checkpointer.job.is_running)
-            and not (saved.pinned or self._replica.log_writer.wal.full)
+            and not saved.pinned
             and saved.has_checkpoint(saved.base)
         ):
             if saved.has_snapshot(saved.base):
-                runtime.storage.raise_format()
+                try:
+                    runtime.storage.raise_format()
+                except OSError as error:
+                    if is_shortage(error):
+                        return
+                    raise
                 saved.remove_snapshot(saved.base)
             saved.snapshot_used_ms = None

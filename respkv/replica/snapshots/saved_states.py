@@ -1,8 +1,9 @@
 """A replica's states on disk. Each is a checkpoint, a snapshot file, or both."""
 
+import errno
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
@@ -10,12 +11,14 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.state import load_state_incrementally
+from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.log.spares import is_disk_full
 from respkv.replica.runtime import Runtime
-from respkv.replica.snapshots.export import exporting
+from respkv.replica.snapshots.export import DAMAGED, exporting
 from respkv.replica.snapshots.job import Job
 from respkv.steps import PAUSED, Steps, Work
+from respkv.storage.damage import RecordDamaged, is_shortage
 from respkv.storage.manifest import read_manifest
 from respkv.storage.volume import FileSet
 
@@ -37,7 +40,18 @@ def loading_state(backing: Backing, state: SnapshotName, databases: int) -> Step
         return Keyspace(databases, backing)
     if state.checkpoint in fs.names(directory):
         return (yield from opening_checkpoint(backing, state.checkpoint))
-    return (yield from load_state_incrementally(read_snapshot(fs, directory, state.name), backing))
+    return (yield from load_state_incrementally(snapshot_chunks(backing, state), backing))
+
+
+def snapshot_chunks(backing: Backing, state: SnapshotName) -> Iterator[bytes]:
+    """Yield the chunks of a snapshot file; raise OSError once the backing's disk is full."""
+    assert backing.store is not None
+    records, volume = backing.store.records, backing.store.volume
+    for chunk in read_snapshot(volume.fs, volume.directory, state.name):
+        if records.is_backlogged() and not records.flush():
+            why = f"No space left to load {state.name}, which needs about its own size again"
+            raise volume.failure or OSError(errno.ENOSPC, why, volume.directory)
+        yield chunk
 
 
 class SavedStates:
@@ -49,6 +63,7 @@ class SavedStates:
         self.pinned: list[int] = []  # the indexes of the states that are being read
         self.file_set = file_set
         self.is_closed = False
+        self.is_suspect = False  # a reader has met damage, which the scrubber will locate
         self.job = Job(runtime)
         self.snapshot_used_ms: int | None = runtime.monotonic_ms()  # None: there is no such file
         self._runtime = runtime
@@ -65,6 +80,10 @@ class SavedStates:
         """Return whether a state exists as a snapshot file, which then stays for a while."""
         self.snapshot_used_ms = self._runtime.monotonic_ms()
         return state.name in self._volume.fs.names(self._volume.directory)
+
+    def manifest_bytes(self) -> int:
+        """Return the size of the last manifest, which has the state outside the databases."""
+        return self._volume.size_of(self.base.checkpoint)
 
     def remove_older(self) -> None:
         """Remove the states before the durable one, unless they are pinned."""
@@ -117,31 +136,41 @@ class SavedStates:
             self._volume.path,
             self._runtime.storage.export_in_child,
         )
-        manifest = read_manifest(self._volume, state.checkpoint)
-        size = sum([live_bytes for _, live_bytes, *_ in manifest.tables.values()])
+        held = self.file_set.files_of(state.checkpoint)  # a running checkpoint may replace it
+        self.file_set.hold(held)
         try:
+            manifest = read_manifest(self._volume, state.checkpoint)
+            size = sum([live_bytes for _, live_bytes, *_ in manifest.tables.values()])
             if in_child is None or (size <= IN_PROCESS_BYTES and not manifest.attachments):
-                self._digest = yield from exporting(self.file_set, state, target)
+                files = FileSet(self._volume, state.partition)  # its damage is not the live state's
+                self._digest = yield from exporting(files, state, target)
             else:
                 self._has_child = True
-                self.file_set.hold(manifest.files())  # a running checkpoint may replace it
                 in_child(state, target, self._child_ended)
                 while self._has_child:
                     yield PAUSED
-                self.file_set.release(manifest.files())
             if target and self._digest:
                 fs.rename(path(target), path(state.name))
                 self.snapshot_used_ms = self._runtime.monotonic_ms()
                 yield partial(fs.sync_directory, self._volume.directory)
+        except (LogDamaged, RecordDamaged) as error:
+            damage = error if isinstance(error, LogDamaged) else error.damage
+            logger.error("snapshot of partition %d failed: %s", state.partition, damage.description)
+            self._digest, self.is_suspect = "", True
         except OSError as error:
-            if not is_disk_full(error):
+            if not is_shortage(error):
                 raise
-            logger.error("not enough disk space for a snapshot of partition %d", state.partition)
+            why = "not enough disk space" if is_disk_full(error) else error
+            logger.error("snapshot of partition %d failed: %s", state.partition, why)
             self._digest = ""
+        finally:
+            self.file_set.release(held)
         if target and not self._digest:
             yield partial(fs.remove, path(target))
 
     def _child_ended(self, digest: str) -> None:
+        if digest == DAMAGED:
+            digest, self.is_suspect = "", True
         self._digest, self._has_child = digest, False
         self.job.wake()
 

@@ -1,7 +1,7 @@
 """The snapshot files at both ends of a transfer. Threads do their I/O, a window at a time."""
 
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
@@ -49,14 +49,16 @@ class OutgoingSnapshot:
             self._runtime.run_blocking(self._file.close, lambda _: None)
 
     def _read_window(self) -> None:
-        self._window = self._file.read_at(self._window_at, WINDOW_BYTES)
+        """Read zeros for what is unreadable: the follower then rejects the file as damaged."""
+        window = b""
+        with suppress(OSError):
+            window = self._file.read_at(self._window_at, WINDOW_BYTES)
+        self._window = window.ljust(min(WINDOW_BYTES, self.size - self._window_at), b"\0")
 
-    def _fetched(self, then: Callable[[], None], failure: OSError | None) -> None:
+    def _fetched(self, then: Callable[[], None], _: OSError | None) -> None:
         self._is_reading = False
         if self._is_closed:
             self.close()
-        elif failure is not None:
-            raise failure
         else:
             then()
 

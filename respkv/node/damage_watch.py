@@ -1,0 +1,64 @@
+"""Paces the background check of the data files, and raises the alarm for damaged ones."""
+
+from typing import Final
+
+from respkv.node.node import Node
+from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.replica.snapshots.repair import salvage_advice
+from respkv.storage.compaction import STEP_COST
+
+ALARM: Final = "data_damaged"
+FIRST_PASS_TICKS: Final = 20
+REST_TICKS: Final = 100  # the least between two passes
+# A step takes about a millisecond. So the first pass takes 1 % of a core, and later ones 0.1 %.
+FIRST_CREDIT_PER_TICK: Final = STEP_COST
+CREDIT_PER_TICK: Final = STEP_COST // 10
+CREDIT_MAX: Final = 256 * STEP_COST  # about 100,000 small keys are checked without a pause
+
+_FROM_PEERS: Final = (
+    "The replica is repaired as soon as an intact one leads its partition; check this disk. If all "
+    "are damaged, see docs/troubleshooting.md#damaged-data"
+)
+
+
+class DamageWatch:
+    """Has the local replicas scrub their files, one after another."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._waiting: list[SnapshotManager] = []  # in this pass; the last one has started
+        self._rest_ticks = FIRST_PASS_TICKS
+        node.runtime.storage.scrub_credit = CREDIT_MAX
+
+    def tick(self) -> None:
+        """Advance the check, and update the alarm. Called once per heartbeat interval."""
+        storage, managers = self._node.runtime.storage, self._node.snapshot_managers()
+        credit = CREDIT_PER_TICK if storage.scrub_passes else FIRST_CREDIT_PER_TICK
+        storage.scrub_credit = min(storage.scrub_credit + credit, CREDIT_MAX)
+        if not self._waiting:
+            self._rest_ticks -= 1
+            if self._rest_ticks <= 0:
+                self._waiting = list(managers)
+                self._start_next()
+        elif not self._waiting[-1].scrubber.job.is_running:
+            self._waiting.pop()
+            self._start_next()
+        self._update_alarm(managers)
+
+    def _start_next(self) -> None:
+        if self._waiting:
+            self._waiting[-1].scrubber.start()
+        else:
+            self._node.runtime.storage.scrub_passes += 1
+            self._rest_ticks = REST_TICKS
+
+    def _update_alarm(self, managers: list[SnapshotManager]) -> None:
+        node = self._node
+        for manager in managers:
+            damage = manager.damage
+            if damage is not None:
+                alone = salvage_advice(node.runtime.storage.volume.directory)
+                advice = _FROM_PEERS if manager.repair.has_peers else alone
+                node.alarms.set(ALARM, f"{damage.description}. {advice}")
+                return
+        node.alarms.clear(ALARM)

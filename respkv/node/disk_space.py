@@ -1,0 +1,113 @@
+"""Refuses writes while the disk or the log is full, early enough that deleting data is a way out.
+
+Deleted data leaves the disk only through a compaction and a checkpoint, which both write first. So
+the disk counts as full once the *reserve* for them is all that is free.
+"""
+
+import logging
+from typing import Final
+
+from respkv.node.node import Node
+
+logger = logging.getLogger("respkv")
+
+LOW_RESERVES: Final = 3  # with less free space than this many, compaction works harder
+FREEING_SHARE: Final = 8  # DEL and FLUSHALL need this fraction of a WAL segment
+
+DISK_FULL_ERROR: Final = (
+    b"MISCONF No disk space is left for the log, so writes are refused. "
+    b"Free some disk space or delete keys; writes then resume automatically."
+)
+LOG_FULL_ERROR: Final = (
+    b"MISCONF The log has grown to log-bytes-max because no snapshot covers it, so writes are "
+    b"refused. They resume once a snapshot is done; see INFO persistence and the server's log."
+)
+
+
+class DiskSpace:
+    """Divides a node's free disk space between the WAL and the reserve."""
+
+    def __init__(self, node: Node, segment_bytes: int) -> None:
+        self.allows_spare = True  # whether the WAL may preallocate another segment
+        self._node = node
+        self._segment_bytes = segment_bytes
+        self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
+        self._released_for_bytes = 0  # the garbage for which a spare segment was last deleted
+
+    def tick(self) -> None:
+        """Measure the free space. Called once per heartbeat interval."""
+        storage, wal, replicas = (
+            self._node.runtime.storage,
+            self._node.runtime.wal,
+            self._node.replicas(),
+        )
+        volume = storage.volume
+        free = volume.fs.free_bytes(volume.directory)
+        # No reserve exceeds twice the data, and most disks have far more room than that.
+        reserve = volume.file_bytes_min + 2 * sum(
+            [each.keyspace.used_bytes() + each.store.records.total_bytes for each in replicas]
+        )
+        if free < LOW_RESERVES * reserve + self._segment_bytes:
+            reserve = self._reserve()
+        is_stalled = any([replica.store.records.is_stalled for replica in replicas])
+        storage.is_full = free < reserve or is_stalled
+        storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
+        self.allows_spare = (
+            free >= reserve + self._segment_bytes
+            or wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
+        )
+        if not storage.is_full:
+            self._released_for_bytes = 0
+        elif free < self._segment_bytes // 2:
+            self._release_spare()
+        self.update_refusal()
+
+    def _reserve(self) -> int:
+        """Return the space for a checkpoint with an image of the index, and to compact any file."""
+        replicas = self._node.replicas()
+        index = sum([table.memory_bytes() for each in replicas for table in each.keyspace.tables()])
+        sizes = [file.size for each in replicas for file in each.store.records.files.values()]
+        least = self._node.runtime.storage.volume.file_bytes_min
+        manifests = [each.saved.manifest_bytes() for each in self._node.snapshot_managers()]
+        checkpoint = self._dirty_bytes() + index + max(manifests, default=0)
+        return checkpoint + max(2 * max(sizes, default=0), least)
+
+    def _dirty_bytes(self) -> int:
+        replicas = self._node.replicas()
+        return sum([db.cache.dirty_bytes() for each in replicas for db in each.keyspace.databases])
+
+    def _release_spare(self) -> None:
+        """Something else has taken the reserve: use a spare segment's space, if that frees more."""
+        wal, segment = self._node.runtime.wal, self._segment_bytes
+        garbage = max(wal.bytes_held() - segment, 0) + sum(
+            [manager.reclaimer.garbage_bytes() for manager in self._node.snapshot_managers()]
+        )
+        if (
+            garbage > self._released_for_bytes + segment // 4
+            and wal.preallocated_bytes() > segment + 2 * segment // FREEING_SHARE
+            and self._dirty_bytes() < segment
+        ):
+            self._released_for_bytes = garbage
+            wal.handle_overwrite_enospc()
+
+    def update_refusal(self) -> None:
+        """Start or stop refusing writes."""
+        node, wal = self._node, self._node.runtime.wal
+        held, held_max = wal.bytes_held(), node.config["log-bytes-max"]
+        refusal = b""
+        allows_freeing = False  # writes that delete data; without them the WAL might stay full
+        if wal.full or node.runtime.storage.is_full:
+            refusal = DISK_FULL_ERROR
+            allows_freeing = wal.preallocated_bytes() >= self._segment_bytes // FREEING_SHARE
+        elif held >= held_max:
+            refusal = LOG_FULL_ERROR
+            if node.write_refusal != refusal:
+                self._refused_at_bytes = held  # may be past the limit since the last check
+            allows_freeing = held < self._refused_at_bytes + held_max // 8
+        elif not node.write_refusal:
+            return
+        if refusal != node.write_refusal:
+            node.write_refusal = refusal
+            logger.warning("writes: %s", refusal.decode() or "accepted again")
+        for replica in node.replicas():
+            replica.refusals.refuse_writes(refusal, allows_freeing)

@@ -1,0 +1,156 @@
+"""Verifies the files of one replica, and writes again what is still intact in memory."""
+
+import logging
+from typing import Final
+
+from respkv.log.damage import LogDamaged
+from respkv.log.snapshot import read_snapshot
+from respkv.replica.replica import Replica
+from respkv.replica.snapshots.checkpointer import Checkpointer
+from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.repair import Repair
+from respkv.replica.snapshots.saved_states import SavedStates
+from respkv.steps import PAUSED, Work
+from respkv.storage.chunk_files import read_file
+from respkv.storage.compaction import scrubbing
+from respkv.storage.damage import RecordDamaged, damage_in, is_shortage
+from respkv.storage.table import Table
+
+logger = logging.getLogger("respkv")
+
+RETRY_MS: Final = 5_000  # of an urgent pass, and of a leadership transfer
+
+
+class Scrubber:
+    """Runs one pass at a time. A routine pass spends `NodeStorage.scrub_credit`."""
+
+    def __init__(
+        self, replica: Replica, saved: SavedStates, checkpointer: Checkpointer, repair: Repair
+    ) -> None:
+        self.job = Job(replica.runtime)
+        self.damage: LogDamaged | None = None  # of a record that nothing can replace now
+        self._replica = replica
+        self._saved = saved
+        self._checkpointer = checkpointer
+        self._repair = repair
+        self._storage = replica.runtime.storage
+        self.is_urgent = False
+        self._urgent_after_ms = 0
+        self._transfer_after_ms = 0
+        self._checked = replica.store  # by the last pass
+        self._lost: LogDamaged | None = None  # the first such record of this pass
+        self._rewritten: set[str] = set()  # the files that this pass has reported
+
+    def tick(self) -> None:
+        """Continue a pass; run one at full speed if another reader has met damage."""
+        now_ms = self._replica.runtime.monotonic_ms()
+        if self._replica.lost_state or self._checked.is_closed:
+            self.damage = None
+        elif self.damage is not None:
+            self._turn_to_peers(self.damage, now_ms)
+        if self._saved.is_suspect and self.damage is None and now_ms >= self._urgent_after_ms:
+            self.is_urgent = True
+            if not self.job.is_running:
+                self._saved.is_suspect = False
+                self._urgent_after_ms = now_ms + RETRY_MS
+                self._checkpointer.frees_space = True  # the record may be dead by now
+                self.start()
+        self.job.wake()
+
+    def start(self) -> None:
+        """Begin a pass, unless one is running."""
+        replica, store = self._replica, self._replica.store
+        if not self.job.is_running:
+            self._lost, self._rewritten, self._checked = None, set(), store
+            self.job.start(
+                self._pacing(self._checking()),
+                lambda: not (store.is_closed or replica.lost_state or self._saved.is_closed),
+                self._ended,
+            )
+
+    def _ended(self) -> None:
+        self.is_urgent = False
+
+    def _pacing(self, work: Work[None]) -> Work[None]:
+        try:
+            for step in work:
+                yield step
+                if isinstance(step, int) and not self.is_urgent:
+                    self._storage.scrub_credit -= step
+                while self._storage.scrub_credit < 0 and not self.is_urgent:
+                    yield PAUSED
+        except OSError as error:
+            if not is_shortage(error):
+                raise
+
+    def _checking(self) -> Work[None]:
+        replica, saved, volume = self._replica, self._saved, self._storage.volume
+        yield from self._checking_snapshot()
+        try:
+            for step in scrubbing(replica.store, replica.keyspace.tables(), self._check_records):
+                yield step
+                if self._lost is not None:
+                    break
+            if saved.has_checkpoint(saved.base):
+                yield from map(len, read_file(volume, saved.base.checkpoint))
+        except (LogDamaged, OSError) as error:
+            self._rewrite(damage_in(error, volume.directory))
+        if self._lost is None:
+            self.damage = None
+            for damage in replica.store.condemn_incomplete():
+                self._rewrite(damage)
+        elif (yield from self._repair.preparing_rebuild(self._lost)):
+            self._repair.begin(self._lost)
+        else:  # the other keys stay available until another replica leads
+            self._storage.damage_found += self.damage is None
+            self.damage = self._lost
+
+    def _checking_snapshot(self) -> Work[None]:
+        saved, volume, state = self._saved, self._storage.volume, self._saved.base
+        if state.name not in volume.fs.names(volume.directory):
+            return
+        try:
+            yield from map(len, read_snapshot(volume.fs, volume.directory, state.name))
+        except (LogDamaged, OSError) as error:
+            self._rewrite(damage_in(error, volume.path(state.name)))
+            if saved.has_checkpoint(state) and saved.has_snapshot(state):
+                saved.remove_snapshot(state)
+                if self._checkpointer.keeps_snapshots:
+                    saved.export(state, True, lambda _: None)
+
+    def _check_records(self, table: Table, positions: list[int]) -> None:
+        self._repair.is_scrubbing = True
+        try:
+            for position in positions:
+                try:
+                    table.read(position)
+                except RecordDamaged as error:
+                    keyspace = self._replica.keyspace
+                    if keyspace.databases[keyspace.tables().index(table)].cache.rewrite(position):
+                        self._rewrite(error.damage)
+                    else:
+                        self._lost = self._lost or error.damage
+        finally:
+            self._repair.is_scrubbing = False
+
+    def _rewrite(self, damage: LogDamaged) -> None:
+        self._checkpointer.must_rewrite = True
+        if damage.file not in self._rewritten:
+            self._rewritten.add(damage.file)
+            self._storage.damage_found += 1
+            partition = self._replica.partition
+            logger.error("partition %d: %s; writing its data again", partition, damage.description)
+
+    def _turn_to_peers(self, damage: LogDamaged, now_ms: int) -> None:
+        """A leader transfers first, so the last of several damaged replicas goes on serving."""
+        replica, raft = self._replica, self._replica.raft
+        if raft.leader_id not in (0, raft.node_id):
+            self._storage.damage_found -= 1  # the repair counts it
+            self._repair.begin(damage)
+        elif replica.leads and now_ms >= self._transfer_after_ms:
+            unfit = raft.node_id, *raft.halted_peers(), *raft.silent_peers()
+            targets = [voter for voter in raft.voters if voter not in unfit]
+            if targets and not replica.is_script_running():
+                self._transfer_after_ms = now_ms + RETRY_MS
+                raft.transfer(targets[now_ms // RETRY_MS % len(targets)])
+                replica.log_writer.touch(replica)

@@ -1,0 +1,83 @@
+"""Deleting data is a way out of a full disk, without a restart."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from respkv.simulation import machine
+from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
+
+ROOM = 2_500_000
+VALUE = b"v" * 16_000
+
+
+@pytest.fixture
+def cluster(monkeypatch) -> Iterator[SimulatedReplicatedCluster]:
+    monkeypatch.setattr(machine, "SEGMENT_BYTES", 256 << 10)  # larger than a manifest
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "512kb") as nodes:
+        for node in nodes.nodes:
+            node.machine.step_time = lambda: 500  # microseconds, to suit the small disks
+        yield nodes
+
+
+def leave_room(nodes: list[SimulatedNode], size: int) -> None:
+    for node in nodes:
+        node.machine.disk.capacity = node.machine.disk.used + size
+
+
+def fill(cluster: SimulatedReplicatedCluster, count: int = 1_000) -> list[str]:
+    """Write until the refusals last, and return the acknowledged keys."""
+    keys: list[str] = []
+    refusals = 0
+    while len(keys) < count and refusals < 5:
+        reply = cluster.nodes[0].call("SET", f"key:{len(keys)}", VALUE)
+        if reply == b"OK":
+            keys.append(f"key:{len(keys)}")
+            refusals = 0
+        else:
+            assert str(reply).startswith("MISCONF No disk space")
+            refusals += 1
+        cluster.advance(1 if refusals else 0.03)
+    return keys
+
+
+def assert_recovers(cluster: SimulatedReplicatedCluster, kept: list[str]) -> None:
+    for node in cluster.nodes:
+        cluster._wait(lambda at=node: at.info("persistence")["aof_last_write_status"] == "ok")
+    for node in cluster.nodes:
+        cluster._wait(lambda at=node: at.call("SET", "after", VALUE) == b"OK")
+        assert node.call("MGET", "after", *kept) == [VALUE] * (1 + len(kept))
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("filler", ["data", "another program"])
+@pytest.mark.parametrize("command", ["DEL", "FLUSHALL"])
+def test_deleting_through_a_follower_frees_all_disks(cluster, command, filler, restarts):
+    if filler == "data":
+        leave_room(cluster.nodes, ROOM)
+        keys = fill(cluster)
+        assert ROOM // 2 < len(keys) * len(VALUE) < ROOM
+    else:
+        keys = fill(cluster, 100)
+        for node in cluster.nodes:
+            node.call("SAVE")
+        cluster.advance(2)
+        leave_room(cluster.nodes, 2_000)
+        cluster.advance(2)
+    if restarts:
+        for node in cluster.nodes:
+            node.kill()
+        cluster.start(*cluster.nodes)
+    follower = cluster.followers()[0]
+    if command == "DEL":
+        assert follower.call("DEL", *keys[::2]) == len(keys[::2])
+    else:
+        assert follower.call("FLUSHALL") == b"OK"
+    assert_recovers(cluster, keys[1::2] if command == "DEL" else [])
+
+
+def test_a_follower_with_a_smaller_disk_recovers_once_the_data_fits(cluster):
+    leave_room([next(at for at in cluster.followers() if at is not cluster.nodes[0])], ROOM)
+    keys = fill(cluster, 300)
+    assert cluster.leader().call("DEL", *keys[30:]) == 270
+    assert_recovers(cluster, keys[:30])
