@@ -1,0 +1,66 @@
+"""When replicas take checkpoints, how long a leader keeps its log, and when digests are compared."""
+
+import re
+
+from tests.harness.simulated import SimulatedReplicatedCluster
+
+
+def write(cluster, leader, count, keys=10, size=2_000):
+    for number in range(count):
+        assert leader.call("SET", f"key:{number % keys}", f"{number:{size}}") == b"OK"
+    cluster.advance(1)
+
+
+def installed(node):
+    return node.machine.snapshot_managers[0].installed
+
+
+def test_a_leader_keeps_its_log_for_a_follower_that_lags():
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
+        leader, (slow, other) = cluster.leader(), cluster.followers()
+        slow.hang_disk(1.1)
+        write(cluster, leader, 50)
+        assert other.machine.partitions[0].snapshot_index > 0
+        assert leader.machine.partitions[0].snapshot_index == 0
+        cluster.advance(2)
+        assert leader.machine.partitions[0].snapshot_index > 0
+        assert (int(slow.call("GET", "key:9")), installed(slow)) == (49, 0)
+
+
+def test_a_follower_that_is_down_does_not_let_the_log_grow():
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
+        leader, absent = cluster.leader(), cluster.followers()[0]
+        absent.kill()
+        write(cluster, leader, 200)
+        cluster.advance(1)
+        assert int(leader.info()["aof_current_size"]) < 100_000
+        assert not [name for name in leader.machine.disk.names("data") if "snapshot" in name]
+        cluster.start(absent)
+        cluster.advance(2)
+        assert (int(absent.call("GET", "key:9")), installed(absent)) == (199, 1)
+
+
+def test_replicas_with_more_data_compare_digests_less_often_than_they_save():
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "512kb") as cluster:
+        leader = cluster.leader()
+        write(cluster, leader, 12, keys=12, size=100_000)
+        seen = [len(node.log_text()) for node in cluster.nodes]
+        for _ in range(24):
+            write(cluster, leader, 6, size=100_000)
+        digests = [
+            set(re.findall(r"partition 0 at index (\d+) .* digest (\w+)", node.log_text()[start:]))
+            for node, start in zip(cluster.nodes, seen, strict=True)
+        ]
+        assert set.intersection(*digests)
+        assert max(map(len, digests)) <= 4 < 20 <= int(leader.info()["rdb_saves"])
+
+
+def test_an_idle_node_frees_the_files_of_deleted_data():
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        write(cluster, leader, 100, keys=100)
+        assert leader.call("SAVE") == b"OK"
+        assert leader.call("FLUSHALL") == b"OK"
+        cluster.advance(3)
+        for node in cluster.nodes:
+            assert not [name for name in node.machine.disk.names("data") if "records-0-" in name]
