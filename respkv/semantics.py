@@ -38,6 +38,7 @@ SETTINGS_SEMANTICS: Final = 5  # CONFIG SET changes shared options on all nodes
 
 FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clients
 PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
+POPULATE_SEMANTICS: Final = 6  # RESPKV.POPULATE takes the number of its first key
 RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
 USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user

@@ -15,6 +15,17 @@ Work = Generator[int | Callable[[], None], None, Result]
 PAUSED: Final = -1  # work yields this while it waits for an event
 
 
+class Prefetch(int):
+    """A step of no bytes, after which cold records are read. The caller may prefetch them first."""
+
+    probe: Any
+
+    def __new__(cls, probe: object) -> "Prefetch":
+        step = super().__new__(cls)
+        step.probe = probe
+        return step
+
+
 def free_some(held: list[list[Any]]) -> bool:
     """Lazy free: release under 1 ms worth of items from `held`; return False if there were none."""
     while held and not held[-1]:

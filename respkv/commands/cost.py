@@ -26,6 +26,7 @@ from respkv.commands.table import (
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
 from respkv.keyspace.database import Database
+from respkv.keyspace.eviction import sum_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES
 from respkv.keyspace.rdb.values import STRING
@@ -40,6 +41,8 @@ SizeOf = Callable[[bytes], int]  # key -> estimated size of its value, in bytes
 
 _INTERSECTIONS: Final = frozenset((b"SINTERSTORE", b"ZINTERSTORE"))
 _DIFFERENCES: Final = frozenset((b"SDIFFSTORE", b"ZDIFFSTORE"))
+# Reads of any number of keys, which a transaction with writes cannot run in steps.
+_KEY_WALKS: Final = frozenset((b"KEYS", b"SCAN", b"CLUSTERSCAN", b"DEBUG"))
 _RANGED_ITEM_BYTES: Final = 200
 
 
@@ -109,8 +112,10 @@ def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv)
     command, argv = _called(command, argv)
     if command.flags & INTERNAL:
         return 0
-    if len(argv) > LONG_ITEMS or not is_logged(command, argv):
+    if len(argv) > LONG_ITEMS or not (is_logged(command, argv) or command.name in _KEY_WALKS):
         return len(argv)
+    if command.name == b"DEBUG":
+        return sum_keys(keyspace) if argv[1].upper() == b"DIGEST" else len(argv)
     database = keyspace.databases[db]
     count = _ESTIMATORS.get(command.name)
     try:
@@ -140,6 +145,10 @@ def _count_option(database: Database, argv: Argv) -> int:
     """Return the argument of the last COUNT option, or 1."""
     counts = [count for word, count in pairwise(argv) if word.upper() == b"COUNT"]
     return parse_int64(counts[-1]) if counts else 1
+
+
+def _page_size(database: Database, argv: Argv) -> int:
+    return min(_count_option(database, argv), database.size())
 
 
 def _range_size(source: int, kind: int, database: Database, argv: Argv) -> int:
@@ -204,6 +213,8 @@ _ESTIMATORS: Final[dict[bytes, Callable[[Database, Argv], int]]] = {
     **dict.fromkeys(b"LPOP RPOP SPOP ZPOPMAX ZPOPMIN".split(), _pop_count),
     **dict.fromkeys(b"LMPOP BLMPOP ZMPOP BZMPOP XAUTOCLAIM".split(), _count_option),
     **dict.fromkeys(b"RESTORE RESTORE-ASKING".split(), _restore_size),
+    **dict.fromkeys(b"SCAN CLUSTERSCAN".split(), _page_size),
+    b"KEYS": lambda database, argv: database.size(),
     b"COPY": lambda database, argv: 0,  # copies only references
     b"ZRANGESTORE": partial(_range_size, 2, ANY),
     b"ZREMRANGEBYRANK": partial(_range_size, 1, RANK),

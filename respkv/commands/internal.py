@@ -54,14 +54,15 @@ def evict(keyspace: Keyspace, argv: Argv) -> int:
     return count
 
 
-@command(name="RESPKV.POPULATE", arity=4, flags=WRITE | INTERNAL, group="internal")
+@command(name="RESPKV.POPULATE", arity=-4, flags=WRITE | INTERNAL, group="internal")
 def populate(keyspace: Keyspace, argv: Argv) -> str:
-    """Create string keys for DEBUG POPULATE. Arguments: count, prefix, value size or 0.
+    """Create string keys for DEBUG POPULATE. Arguments: end, prefix, value size or 0, [start].
 
     Existing keys are not overwritten.
     """
     prefix, size = argv[2], int(argv[3])
-    for number in range(int(argv[1])):
+    for number in range(int(argv[4]) if len(argv) > 4 else 0, int(argv[1])):
+        keyspace.trim_cache()
         key = b"%b:%d" % (prefix, number)
         if not keyspace.contains(key):
             value = b"value:%d" % number

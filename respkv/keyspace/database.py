@@ -1,7 +1,7 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable, Iterator
+from typing import Any, Final
 
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import Cache, CachedKey
@@ -13,6 +13,7 @@ from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import Container, Value
 from respkv.storage.prefetch import Probe
+from respkv.storage.records import size_at
 from respkv.storage.table import Table
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
@@ -42,6 +43,7 @@ class Database:
         # `packing.py`. A key is in at most one of them, and may be gone by now.
         self.unpacked_earlier: dict[bytes, None] = {}
         self.unpacked_lately: dict[bytes, None] = {}
+        self.walks: list[Callable[[], Any]] = []  # weak references to each `KeyWalk`
         self.round_end_ms: int = 0
         self.unpackings: int = 0  # since the last step of packing
 
@@ -95,12 +97,24 @@ class Database:
         if cached is not None:
             cached.is_used = True  # so that it is still cached at the lookup
         elif address := cache.table.likely_address(key):
-            probe.add(cache.table.records, address)
+            probe.add(cache.table.file_at(address), address)
 
-    def probe_position(self, position: int, probe: Probe) -> None:
-        """Like `probe_key`, for a position below `size()`."""
-        if position not in self.cache.by_position:
-            probe.add(self.cache.table.records, self.cache.table.address(position))
+    def probe_position(self, position: int, probe: Probe) -> int:
+        """Like `probe_key`, for a position below `size()`; return the bytes to be read."""
+        if position in self.cache.by_position:
+            return 0
+        address = self.cache.table.address(position)
+        probe.add(self.cache.table.file_at(address), address)
+        return size_at(address)
+
+    def probe_range(self, start: int, end: int, bytes_max: int, probe: Probe) -> int:
+        """Probe from `end` down to `start`, or about `bytes_max`; return the last position."""
+        if self.cache.is_complete():
+            return start
+        while end > start and bytes_max > 0:
+            end -= 1
+            bytes_max -= self.probe_position(end, probe)
+        return end
 
     def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
         """Return a new list of the keys at `start` <= position < `end`."""
@@ -157,6 +171,9 @@ class Database:
 
     def remove(self, cached: CachedKey) -> None:
         """Remove a key."""
+        if self.walks:
+            for walk in self._live_walks():
+                walk.before_removal(cached.position)
         self.cache.remove(cached)
         self.discount(cached)
         if self.deadlines.count:
@@ -164,6 +181,15 @@ class Database:
                 self.clear_deadline(cached)
             self.deadlines.key_removed(cached.position, self.size())
         self.accesses.key_removed(cached.position, self.size())
+
+    def drop(self) -> None:
+        """Leave the store; the database must not be freed while it has `walks`."""
+        for walk in self._live_walks():
+            walk.before_drop()
+        self.cache.drop()
+
+    def _live_walks(self) -> list[Any]:
+        return [walk for each in self.walks.copy() if (walk := each()) is not None]
 
     # --- expiry ------------------------------------------------------------------------------
 

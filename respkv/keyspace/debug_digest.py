@@ -4,12 +4,14 @@ As in debug.c of Redis 7.0: SHA-1 throughout; ordered parts are mixed in, unorde
 combined by XOR. Our own `state_digest` covers more, the order of unordered types included.
 """
 
-from collections.abc import Callable
 from typing import Final
 
+from respkv.keyspace.key_walk import KeyWalk
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.type_table.base import hashed, mixed
 from respkv.keyspace.type_table.table import TYPES
 from respkv.keyspace.types.values import Container, Value, type_name
+from respkv.steps import Steps
 
 EMPTY: Final = 0
 
@@ -24,20 +26,41 @@ def value_digest(value: Value, has_deadline: bool, digest: int = EMPTY) -> int:
     return digest
 
 
-def dataset_digest(
-    databases: int, keys_of: Callable[[int], list[tuple[bytes, Value, bool]]]
-) -> int:
-    """Return the digest of all databases; `keys_of(db)` lists (key, value, whether it expires)."""
-    total = EMPTY
-    for db in range(databases):
-        found = keys_of(db)
-        if found:
-            total = mixed(total, db.to_bytes(4, "big"))
-            for key, value, has_deadline in found:
-                total ^= hashed(
-                    value_digest(value, has_deadline, mixed(EMPTY, key)).to_bytes(20, "big")
+class _KeysDigest:
+    """The digest of the keys that have one database number."""
+
+    def __init__(self) -> None:
+        self.total: int | None = None
+
+    def add(self, key: bytes, value: Value, has_deadline: bool) -> bool:
+        digest = value_digest(value, has_deadline, mixed(EMPTY, key))
+        self.total = (self.total or EMPTY) ^ hashed(digest.to_bytes(20, "big"))
+        return False
+
+
+def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Steps[str]:
+    """Return steps that digest the keys which exist now, each with its value at that step."""
+    digests: dict[int, _KeysDigest] = {}
+    walks = []
+    for keyspace in keyspaces:
+        for db, database in enumerate(keyspace.databases):
+            if database.size():
+                add = digests.setdefault(db, _KeysDigest()).add
+                walks.append(
+                    KeyWalk(keyspace, db, expired_before_ms=expired_before_ms, inspect=add)
                 )
-    return total
+    return _digesting(walks, digests)
+
+
+def _digesting(walks: list[KeyWalk], digests: dict[int, _KeysDigest]) -> Steps[str]:
+    for walk in walks:
+        while walk.has_more():
+            yield from walk.step()
+    total = EMPTY
+    for db, digest in sorted(digests.items()):
+        if digest.total is not None:
+            total = mixed(total, db.to_bytes(4, "big")) ^ digest.total
+    return shown(total)
 
 
 def shown(digest: int) -> str:

@@ -9,13 +9,16 @@ from respkv.clock import Rng
 from respkv.keyspace.database import Database
 from respkv.keyspace.event_classes import EVICTED
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.memory_estimate import memory_of
+from respkv.keyspace.types.memory_estimate import KEY_BYTES, memory_of
+from respkv.storage.prefetch import Probe
 
 SAMPLED_MAX: Final = 5_000  # keys sampled per round, which takes a few milliseconds
 SAMPLES_PER_BUCKET: Final = 16  # keys sampled per expiry bucket when few keys have a deadline
 
 # Rank (the lowest is evicted first), number of the database, position.
 Candidate = tuple[int, int, int]
+# Number of the database, position, and the address of its record when it was sampled.
+Sampled = tuple[int, int, int]
 
 
 def has_victims(keyspace: Keyspace, policy: str) -> bool:
@@ -25,10 +28,10 @@ def has_victims(keyspace: Keyspace, policy: str) -> bool:
     return any([database.deadlines.count > 0 for database in keyspace.databases])
 
 
-def choose_victims(
+def sample_victims(
     keyspace: Keyspace, policy: str, samples: int, wanted_bytes: int, keys_max: int, rng: Rng
-) -> list[tuple[int, bytes]]:
-    """Return (database, key) of keys that together free `wanted_bytes`, at most `keys_max`."""
+) -> list[Sampled]:
+    """Return the best candidates for freeing `wanted_bytes`, without reading a record."""
     volatile = policy.startswith("volatile")
     count = 0
     for database in keyspace.databases:
@@ -47,11 +50,39 @@ def choose_victims(
             candidates += _candidates(keyspace, db, database, policy, share, rng)
     if not policy.endswith("random"):
         candidates.sort()
+    tables = keyspace.tables()
+    return [(db, at, tables[db].address(at)) for _, db, at in candidates[:keys_max]]
+
+
+def probe_victims(keyspace: Keyspace, sampled: list[Sampled], wanted_bytes: int) -> Probe:
+    """Probe the candidates that may be needed, and remove the others from `sampled`."""
+    probe = Probe()
+    for count, (db, position, _) in enumerate(sampled, 1):
+        wanted_bytes -= KEY_BYTES + keyspace.databases[db].probe_position(position, probe)
+        if wanted_bytes <= 0:
+            del sampled[count:]
+    return probe
+
+
+def choose_victims(
+    keyspace: Keyspace, policy: str, sampled: list[Sampled], wanted_bytes: int
+) -> list[tuple[int, bytes]]:
+    """Return (database, key) of candidates that together free `wanted_bytes`, or of all of them.
+
+    The keys may have changed since they were sampled.
+    """
     chosen: list[tuple[int, bytes]] = []
-    for _, db, position in candidates:
-        if wanted_bytes <= 0 or len(chosen) >= keys_max:
+    tables, volatile = keyspace.tables(), policy.startswith("volatile")
+    for db, position, address in sampled:
+        if wanted_bytes <= 0:
             break
+        if db >= len(tables) or position >= tables[db].count:
+            continue
+        if tables[db].address(position) != address:
+            continue
         cached = keyspace.databases[db].cache.find_at(position)
+        if volatile and cached.deadline_ms < 0:
+            continue
         chosen.append((db, cached.key))
         wanted_bytes -= memory_of(cached.key, cached.value)
     return chosen

@@ -1,19 +1,53 @@
 """Lists, scans and samples the keys of the selected database."""
 
+from typing import Final
+
 from respkv.errors import LogTimeBehind
+from respkv.keyspace.key_walk import STEP_BYTES, Inspect, KeyWalk
 from respkv.keyspace.keyspace import Keyspace
+from respkv.storage.prefetch import Probe
+
+READS_AT_ONCE: Final = 2_500  # records; about 5 ms
 
 
 def random_key(keyspace: Keyspace) -> bytes | None:
     """Return any key, None when there is none that has not expired."""
-    rng = keyspace.rng()
+    key = sample_key(keyspace)
+    return _first_key(keyspace) if key is None else key
+
+
+def sample_key(keyspace: Keyspace) -> bytes | None:
+    """Return a random key; None if a hundred tries have found none that has not expired."""
+    rng, database = keyspace.rng(), keyspace.database
     for _ in range(100):
-        if not keyspace.database.size():
+        if not database.size():
             return None
-        key = keyspace.database.key_at(rng.below(keyspace.database.size()))
-        if keyspace.contains(key):
-            return key
-    return next((key for key in keyspace.database.copy_keys() if keyspace.contains(key)), None)
+        position = rng.below(database.size())
+        if not _is_passed_over(keyspace, position):
+            key = database.key_at(position)
+            if keyspace.contains(key):
+                return key
+    return None
+
+
+def _first_key(keyspace: Keyspace) -> bytes | None:
+    """Look up keys in their order, and return the first that has not expired."""
+    database, keys = keyspace.database, []
+    for position in range(database.size()):
+        if not _is_passed_over(keyspace, position):
+            keys.append(database.key_at(position))
+            if not database.has_expired(keys[-1], keyspace.now_ms):
+                break
+    return next((key for key in keys if keyspace.contains(key)), None)
+
+
+def _is_passed_over(keyspace: Keyspace, position: int) -> bool:
+    """Return whether a read would load this key only to find it expired."""
+    return (
+        not keyspace.context.applying
+        and position not in keyspace.database.cache.by_position
+        and 0 <= keyspace.database.deadlines.at(position) < keyspace.now_ms
+    )
 
 
 def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
@@ -23,25 +57,12 @@ def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[by
     key that fills the gap of a removed one never moves from a position still to visit to one
     already visited.
     """
-    start, end = _scanned(keyspace, cursor, count)
-    found = keyspace.database.copy_keys(start, end)
-    found.reverse()
-    return start, _existing(keyspace, found)
+    start, end = scan_range(keyspace, cursor, count)
+    return start, _existing(keyspace, range(end - 1, start - 1, -1))
 
 
-def scan_copied(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[bytes]]:
-    """Like `scan_keys` for a large `count`; expired keys are included, see `copy_keys`.
-
-    Raises:
-        LogTimeBehind: as `copy_keys`.
-    """
-    start, end = _scanned(keyspace, cursor, count)
-    found = copy_keys(keyspace, start, end)
-    found.reverse()
-    return start, found
-
-
-def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
+def scan_range(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
+    """Return the start, which is the next cursor, and the end of a page's positions."""
     end = keyspace.database.size()
     if 0 < cursor < end:
         end = cursor
@@ -50,38 +71,52 @@ def _scanned(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
 
 def all_keys(keyspace: Keyspace) -> list[bytes]:
     """Return every key that has not expired."""
-    return _existing(keyspace, keyspace.database.copy_keys())
+    return _existing(keyspace, range(keyspace.size()))
 
 
-def _existing(keyspace: Keyspace, copied: list[bytes]) -> list[bytes]:
+def _existing(keyspace: Keyspace, positions: range) -> list[bytes]:
     """Filter keys by lookups, which may remove expired ones from the database or raise."""
     database, latest_ms = keyspace.database, max(keyspace.now_ms, keyspace.context.leader_ms)
+    keys = [database.key_at(position) for position in positions]
     if not database.may_have_expired(latest_ms):
-        return copied
+        return keys
+    is_due = [0 <= database.deadlines.at(position) < latest_ms for position in positions]
     return [
         key
-        for key in copied
+        for at, key in enumerate(keys)
         # A lookup of any other key would only load it.
-        if (database.get_cached(key) is None and not database.has_expired(key, latest_ms))
-        or keyspace.contains(key)
+        if (not is_due[at] and database.get_cached(key) is None) or keyspace.contains(key)
     ]
 
 
-def copy_keys(keyspace: Keyspace, start: int = 0, end: int | None = None) -> list[bytes]:
-    """Return the keys at these positions, including those that have expired by log time.
+def is_plain_read(keyspace: Keyspace) -> bool:
+    """Return whether only a client gets the reply, so that its form may depend on the cache."""
+    context = keyspace.context
+    is_scripted = context.in_script or context.in_legacy_script
+    return not (context.applying or is_scripted) and context.effects is None
 
-    `live_keys` removes the expired ones.
+
+def reads_slowly(keyspace: Keyspace, start: int, end: int) -> bool:
+    """Return whether a plain read of these positions needs many, large or cold records."""
+    if keyspace.database.cache.is_complete() or not is_plain_read(keyspace):
+        return False
+    probe = Probe()
+    return (
+        end - start > READS_AT_ONCE
+        or keyspace.database.probe_range(start, end, STEP_BYTES, probe) > start
+        or bool(probe.cold)
+    )
+
+
+def walk_keys(keyspace: Keyspace, start: int, end: int, inspect: Inspect | None = None) -> KeyWalk:
+    """Return a walk over those keys at these positions that have not expired by log time.
 
     Raises:
         LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
     """
-    if keyspace.context.leader_ms > keyspace.now_ms and keyspace.database.may_have_expired(
-        keyspace.context.leader_ms
-    ):
+    leader_ms, now_ms = keyspace.context.leader_ms, keyspace.now_ms
+    if leader_ms > now_ms and keyspace.database.may_have_expired(leader_ms):
         raise LogTimeBehind
-    return keyspace.database.copy_keys(start, end)
-
-
-def live_keys(keyspace: Keyspace, keys: list[bytes]) -> list[bytes]:
-    """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
-    return keyspace.database.unexpired(keys, keyspace.now_ms)
+    return KeyWalk(
+        keyspace, keyspace.db_index, start, end, expired_before_ms=now_ms, inspect=inspect
+    )

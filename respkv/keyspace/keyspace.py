@@ -116,6 +116,11 @@ class Keyspace:
         self._budget.trim()
         self.select(0)
 
+    def trim_cache(self) -> None:
+        """Keep the cache within its limit during a long entry; call it between two commands."""
+        if self._budget.used_bytes > self._budget.limit_bytes:
+            self._budget.trim()
+
     def select(self, db: int) -> None:
         """Select database `db` for the calls below."""
         if len(self._uncounted) > UNCOUNTED_MAX:

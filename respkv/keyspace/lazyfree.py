@@ -47,7 +47,7 @@ class LazyFreeQueue:
 
     def add_database(self, database: Database) -> None:
         """Queue an entire database that was replaced by an empty one."""
-        database.cache.drop()
+        database.drop()
         self._databases.append(database)
 
     def free_some(self, items: int) -> bool:
@@ -70,7 +70,11 @@ class LazyFreeQueue:
                 items = 0
             elif self._blocks:
                 items -= self._free_blocks(items)
-            elif self._databases and not self._databases[-1].cache.pending_count:
+            elif (
+                self._databases
+                and not self._databases[-1].walks
+                and not self._databases[-1].cache.pending_count
+            ):
                 items -= self._free_values(items)
             elif self._indexes:
                 freed = self._indexes[-1].free_some(items)

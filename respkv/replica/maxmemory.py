@@ -20,7 +20,13 @@ from typing import Final
 
 from respkv.clock import Clock, Rng
 from respkv.commands.streams.feed import is_trimmed_for_memory
-from respkv.keyspace.eviction import choose_victims, has_victims
+from respkv.keyspace.eviction import (
+    Sampled,
+    choose_victims,
+    has_victims,
+    probe_victims,
+    sample_victims,
+)
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import pack_some
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
@@ -76,6 +82,8 @@ class MemoryGuard:
         self._rng = rng
         self._clock = clock
         self._evicting_bytes: dict[int, int] = {}  # logged here and not applied, by partition
+        self._prefetching: set[int] = set()  # partitions whose next victims are being read
+        self._prefetched: dict[int, list[Sampled]] = {}
         self._expected: dict[int, ExpectedEvictions] = {}  # by leader
         self._trimmed_at: dict[int, tuple[int, int]] = {}  # (events added, limit) by partition
 
@@ -105,6 +113,7 @@ class MemoryGuard:
             excess -= self._trim_feeds(excess)
         if excess <= 0:
             self.unpacked_surplus = 0
+            self._prefetched.clear()
             self._refuse(False)
             return
         if self.unpacked_surplus and not 0 < earlier_surplus <= self.unpacked_surplus:
@@ -170,22 +179,39 @@ class MemoryGuard:
         for replica, share in shares:
             if not replica.serving:
                 self._expected[replica.raft.leader_id].add(share, now_ms)
-            elif not replica.is_evicting:
+            elif not self._is_evicting(replica):
                 wanted += share
         for replica, share in shares:
-            if wanted > 0 and replica.serving and not replica.is_evicting:
-                victims = choose_victims(
-                    replica.keyspace,
-                    self.policy,
-                    self.samples,
-                    min(share, wanted),
-                    EVICTED_MAX,
-                    self._rng,
-                )
-                replica.evict(victims)
-                evicting_bytes = _bytes_of(replica.keyspace, victims)
+            if wanted > 0 and replica.serving and not self._is_evicting(replica):
+                evicting_bytes = self._evict_from(replica, min(share, wanted))
                 self._evicting_bytes[replica.partition] = evicting_bytes
                 wanted -= evicting_bytes
+
+    def _is_evicting(self, replica: Replica) -> bool:
+        return replica.is_evicting or replica.partition in self._prefetching
+
+    def _evict_from(self, replica: Replica, wanted: int) -> int:
+        """Log an eviction, or first prefetch its victims; return the bytes that it will free."""
+        keyspace, partition = replica.keyspace, replica.partition
+        sampled = self._prefetched.pop(partition, [])
+        victims = choose_victims(keyspace, self.policy, sampled, wanted)
+        if not victims:
+            sampled = sample_victims(
+                keyspace, self.policy, self.samples, wanted, EVICTED_MAX, self._rng
+            )
+            probe = probe_victims(keyspace, sampled, wanted)
+            if probe.cold:
+                self._prefetching.add(partition)
+                replica.runtime.prefetch(probe, lambda: self._end_prefetch(replica, sampled))
+                return wanted
+            victims = choose_victims(keyspace, self.policy, sampled, wanted)
+        replica.evict(victims)
+        return _bytes_of(keyspace, victims)
+
+    def _end_prefetch(self, replica: Replica, sampled: list[Sampled]) -> None:
+        self._prefetching.remove(replica.partition)
+        self._prefetched[replica.partition] = sampled
+        replica.runtime.request_end_of_turn()
 
     def _bytes_in_flight(self, replicas: list[Replica], now_ms: int) -> int:
         """Return how many bytes the evictions in flight will free."""
@@ -195,7 +221,7 @@ class MemoryGuard:
             if not replica.serving:
                 leader = replica.raft.leader_id
                 evicted[leader] = evicted.get(leader, 0) + replica.keyspace.local.evicted_bytes
-            elif replica.is_evicting:
+            elif self._is_evicting(replica):
                 total += self._evicting_bytes.get(replica.partition, 0)
         for leader, evicted_bytes in evicted.items():
             total += self._expected.setdefault(leader, ExpectedEvictions()).settle(

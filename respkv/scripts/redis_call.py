@@ -233,6 +233,7 @@ class Caller:
             raise refused
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
+        keyspace.trim_cache()
         keyspace.context.applying = True
         try:
             return command.handler(keyspace, argv)

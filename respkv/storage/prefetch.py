@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from respkv.storage.records import FileRange, RangeReader, Records, ranges_of
+from respkv.storage.records import FileRange, RangeReader, RecordFile, ranges_of
 from respkv.storage.volume import Volume
 
 # A probe of a cold record starts its read, which waits if the device's queue is full.
@@ -27,9 +27,8 @@ class Probe:
     def __init__(self) -> None:
         self.cold: list[tuple[str, int]] = []  # file names and addresses
 
-    def add(self, records: Records, address: int) -> None:
+    def add(self, file: RecordFile, address: int) -> None:
         """Probe a record; after many cold ones, assume that it is cold too."""
-        file = records.file_at(address)
         if len(self.cold) >= COLD_PROBES_MAX or not file.fetch(address):
             self.cold.append((file.name, address))
 

@@ -8,7 +8,7 @@ import ctypes
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from respkv.storage.records import SLOT_SHIFT, Records, size_at
+from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
 from respkv.storage.word_array import WORD_BITS, WORD_MASK, Delta, WordArray
 
 if TYPE_CHECKING:
@@ -68,6 +68,7 @@ class Table:
         self.rows = WordArray()
         self.columns = [WordArray() for _ in range(columns)]
         self.is_dropped = False  # compaction no longer keeps its records
+        self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
         self._seed: object = seed & _SEED_MASK  # compiled, an int is boxed for each call
         self._heads = WordArray()
@@ -87,7 +88,13 @@ class Table:
 
     def read(self, position: int) -> bytes:
         """Return the body of a position's record; raises like `RecordFile.read`."""
-        return self.records.read(self.address(position))
+        address = self.address(position)
+        return self.file_at(address).read(address)
+
+    def file_at(self, address: int) -> RecordFile:
+        """Return the file that has one of this table's records."""
+        files = self.records.files if self.kept_files is None else self.kept_files
+        return files[address >> SLOT_SHIFT]
 
     def find(self, key: bytes) -> tuple[int, bytes]:
         """Return the position of a key and the body of its record; (-1, b"") if it has none."""

@@ -6,7 +6,7 @@ Encoding a million items takes 0.3 s or more, too long for one turn of the event
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.steps import Steps, free_some
+from respkv.steps import Prefetch, Steps, free_some
 from respkv.wire.reply import (
     ArrayInParts,
     MapReply,
@@ -46,10 +46,8 @@ class StreamedReply:
         self._sent_bytes = 0
         self._parts: ArrayInParts | None = None  # source of further items
         self._unfetched = 0  # items still to fetch from `_parts`
-        if isinstance(reply, ArrayInParts):
-            self._header = b"*%d\r\n" % reply.count
-            self._parts, self._unfetched = reply, reply.count
-        elif isinstance(reply, SteppedReply):
+        self._prefetch: Any = None  # the last step, if it was a `Prefetch`
+        if isinstance(reply, SteppedReply) and not isinstance(reply, ArrayInParts):
             self._steps = reply.steps
             self._held = reply.held
         elif isinstance(reply, Replies):
@@ -60,7 +58,10 @@ class StreamedReply:
 
     def _prepare(self, reply: Reply) -> None:
         count = 0
-        if isinstance(reply, list) and _is_long_inside(reply):
+        if isinstance(reply, ArrayInParts):
+            self._header = b"*%d\r\n" % reply.count
+            self._parts, self._unfetched = reply, reply.count
+        elif isinstance(reply, list) and _is_long_inside(reply):
             self._header = b"*%d\r\n" % len(reply)
             self._replies = [encode_or_begin(item, self._resp) for item in reply[::-1]]
         elif isinstance(reply, list):
@@ -164,7 +165,9 @@ class StreamedReply:
         """
         if self._steps is not None:
             try:
-                next(self._steps)
+                steps: Any = self._steps  # compiled code would convert the step to a plain int
+                step = next(steps)
+                self._prefetch = step if type(step) is Prefetch else None
             except StopIteration as end:
                 self._steps = None
                 self._prepare(end.value)
@@ -182,6 +185,14 @@ class StreamedReply:
                 self._items = self._items.copy()
             return header
         return self._next_of_replies() if self._replies else None
+
+    def pop_probe(self) -> Any:
+        """Return a probe with the cold records that the next part reads, or None."""
+        inner = self._replies[-1] if self._replies else None
+        if isinstance(inner, StreamedReply):
+            return inner.pop_probe()
+        step, self._prefetch = self._prefetch, None
+        return None if step is None else step.probe
 
     def _next_of_replies(self) -> bytes:
         encoded = self._replies[-1]
@@ -262,7 +273,10 @@ def is_long(reply: Reply) -> bool:
 
 def _is_long_inside(reply: list[Any]) -> bool:
     """Return whether a cursor or key comes with a long array, as in SCAN, LMPOP and XAUTOCLAIM."""
-    return 2 <= len(reply) <= 3 and type(reply[1]) is list and len(reply[1]) >= LONG_ITEMS
+    if not 2 <= len(reply) <= 3:
+        return False
+    inner = reply[1]
+    return len(inner) >= LONG_ITEMS if type(inner) is list else isinstance(inner, ArrayInParts)
 
 
 def _items_in(reply: Reply) -> int:

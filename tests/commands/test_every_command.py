@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from respkv.clock import SeededRng
 from respkv.commands.table import BLOCKING, TABLE, Command
-from respkv.keyspace.debug_digest import dataset_digest, shown
-from respkv.keyspace.types.values import Value
+from respkv.keyspace.debug_digest import dataset_digest
+from respkv.steps import finish
 from tests.commands.comparison import EXAMPLES, comparable, shared
 from tests.commands.generated_calls import COMMANDS, CallGenerator
 from tests.commands.reference import Argv, Ours, Reference, Server
@@ -96,12 +96,4 @@ def check(reference: Reference, setup: list[Argv], calls: list[Argv], resp: int)
 
 def redis_digest(ours: Ours) -> bytes:
     """Return the DEBUG DIGEST reply of a server with the same data as `ours`."""
-
-    def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
-        database = ours.keyspace.databases[db]
-        return [
-            (key, database.value_of(key), database.deadline(key) is not None)
-            for key in database.unexpired(database.copy_keys(), ours.keyspace.now_ms)
-        ]
-
-    return b"+%b\r\n" % shown(dataset_digest(16, keys_of)).encode()
+    return b"+%b\r\n" % finish(dataset_digest([ours.keyspace], ours.keyspace.now_ms)).encode()

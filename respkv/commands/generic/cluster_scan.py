@@ -13,18 +13,16 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scan_options import ScanOptions
-from respkv.commands.generic.scan import scan_incrementally
+from respkv.commands.generic.scan import needs_steps, scan_incrementally
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
-from respkv.keyspace.iteration import scan_copied
+from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.keyspace.type_table.table import TYPES
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
-from respkv.steps import Steps, finish
-from respkv.wire.reply import Reply, SteppedReply
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.wire.reply import Reply
 
 _CURSOR: Final = re.compile(rb"([^-{]*)-\{[^}]+\}-([0-9]{1,20})")
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
@@ -74,16 +72,13 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
         matches = options.matches or (lambda _: True)
         options.matches = lambda key: first <= slot_of(key) < end and matches(key)
     # The position in another server's cursor means nothing here.
-    position, copied = scan_copied(
-        keyspace, int(found[2]) if found[1] == b"0" else 0, options.count
-    )
+    position, stop = scan_range(keyspace, int(found[2]) if found[1] == b"0" else 0, options.count)
     if position:
         cursor = _cursor(first, position)
     else:
         cursor = _cursor(end) if only is None and end < SLOTS else b"0"
-    steps = _with_cursor(cursor, scan_incrementally(keyspace, 0, position, copied, options))
-    is_long = len(copied) >= LONG_ITEMS
-    return SteppedReply(steps, [copied], looks_up=True) if is_long else finish(steps)
+    page = scan_incrementally(keyspace, position, stop, cursor, options)
+    return page if needs_steps(keyspace, position, stop) else page.finish()
 
 
 def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
@@ -103,10 +98,6 @@ def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
         elif name == b"TYPE" and value.lower() not in _TYPES:
             raise CommandError(b"ERR unknown type name '%b'" % quoted(value))
     return options, given_slot, pattern_slot
-
-
-def _with_cursor(cursor: bytes, page: Steps[Reply]) -> Steps[Reply]:
-    return [cursor, (yield from page)[1]]
 
 
 def _cursor(slot: int, position: int = 0) -> bytes:

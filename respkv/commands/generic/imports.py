@@ -23,7 +23,7 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase, ReservedForFeed, quoted
-from respkv.keyspace.iteration import scan_copied
+from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
@@ -132,7 +132,8 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     selected_db = keyspace.db_index
     keyspace.select(db)
     keyspace.context.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
-    cursor, keys = scan_copied(keyspace, cursor, CLEARED_KEYS)
+    cursor, end = scan_range(keyspace, cursor, CLEARED_KEYS)
+    keys = keyspace.database.copy_keys(cursor, end)[::-1]
     with _own_writes(keyspace):
         for key in keys:
             if slots[slot_of(key)] and keyspace.delete(key):

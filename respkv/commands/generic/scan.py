@@ -1,68 +1,90 @@
 """Keyspace iteration: KEYS, SCAN and RANDOMKEY."""
 
+import marshal
 from collections.abc import Callable
-from typing import Final
 
 from respkv.commands.common.glob import matcher
 from respkv.commands.common.scan_options import ScanOptions, parse_cursor
-from respkv.commands.generic.sort_lookups import ReadContext
 from respkv.commands.table import READONLY, Argv, command
 from respkv.keyspace.iteration import (
     all_keys,
-    copy_keys,
-    live_keys,
+    is_plain_read,
     random_key,
-    scan_copied,
+    reads_slowly,
+    sample_key,
     scan_keys,
+    scan_range,
+    walk_keys,
 )
+from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import type_name
+from respkv.keyspace.types.values import Value, type_name
 from respkv.steps import Steps
-from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.reply import ArrayInParts, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-STEP_KEYS: Final = 1_000
+Matcher = Callable[[bytes], object] | None
+
+
+class KeyList:
+    """The keys of a reply. Until they are sent they are packed, in about the reply's size."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.parts: list[bytes] = []  # the last is sent first
+
+    def collecting(self, walk: KeyWalk, matches: Matcher, is_ascending: bool) -> Steps["KeyList"]:
+        """Add the keys of a walk that match."""
+        while walk.has_more():
+            found = yield from walk.step()
+            if matches is not None:
+                found = [key for key in found if matches(key)]
+            if found:
+                self.count += len(found)
+                self.parts.append(marshal.dumps(found[::-1] if is_ascending else found, 2))
+        if not is_ascending:
+            self.parts.reverse()
+        return self
+
+    def replying(self, may_stay_packed: bool) -> Steps[Reply]:
+        """Return the array of the keys."""
+        array = ArrayInParts(self.count, lambda: marshal.loads(self.parts.pop()))
+        return array if may_stay_packed and self.count >= LONG_ITEMS else (yield from array.steps)
+
+
+def needs_steps(keyspace: Keyspace, start: int, end: int) -> bool:
+    """Return whether listing these positions at once would pause the server."""
+    return end - start >= LONG_ITEMS or reads_slowly(keyspace, start, end)
 
 
 @command(arity=2, flags=READONLY, group="generic", categories=("dangerous",),
          tips=("request_policy:all_shards", "nondeterministic_output_order"))  # fmt: skip
 def keys(keyspace: Keyspace, argv: Argv) -> Reply:
-    if keyspace.size() >= LONG_ITEMS:
-        matches = None if argv[1] == b"*" else matcher(argv[1])
-        copied = copy_keys(keyspace)
-        steps = _filter_incrementally(keyspace, keyspace.db_index, copied, matches)
-        return SteppedReply(steps, [copied], looks_up=True)
+    if needs_steps(keyspace, 0, keyspace.size()):
+        is_plain = is_plain_read(keyspace)
+        steps = _array(matching_keys(keyspace, argv[1]), is_plain)
+        return SteppedReply(steps, [], looks_up=not is_plain)
     if argv[1] == b"*":
         return all_keys(keyspace)
     matches = matcher(argv[1])
     return [key for key in all_keys(keyspace) if matches(key)]
 
 
-def _filter_incrementally(
-    keyspace: Keyspace,
-    db: int,
-    copied: list[bytes],
-    matches: Callable[[bytes], object] | None,
-    type_name: str | None = None,
-) -> Steps[list[bytes]]:
-    """Return the copied keys that are still live and pass the filters.
+def matching_keys(keyspace: Keyspace, pattern: bytes) -> Steps[KeyList]:
+    """Return steps that list the keys which exist at the time of this call."""
+    matches = None if pattern == b"*" else matcher(pattern)
+    return KeyList().collecting(walk_keys(keyspace, 0, keyspace.size()), matches, True)
 
-    `db` is passed explicitly because other clients may select another database before the first
-    step.
-    """
-    found: list[bytes] = []
-    for start in range(0, len(copied), STEP_KEYS):
-        with ReadContext(keyspace, db):
-            live = live_keys(keyspace, copied[start : start + STEP_KEYS])
-            found += _filtered(keyspace, live, matches, type_name)
-        yield 0
-    return found
+
+def _array(collecting: Steps[KeyList], may_stay_packed: bool) -> Steps[Reply]:
+    found = yield from collecting
+    return (yield from found.replying(may_stay_packed))
 
 
 def _filtered(
     keyspace: Keyspace,
     keys: list[bytes],
-    matches: Callable[[bytes], object] | None,
+    matches: Matcher,
     type_name: str | None,
 ) -> list[bytes]:
     if matches is not None:
@@ -78,28 +100,48 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return a page of keys. A key that exists throughout the scan is returned at least once."""
     options = ScanOptions(parse_cursor(argv[1]))
     options.parse(argv, 2, accepts_type=True)
-    if min(options.count, keyspace.size()) >= LONG_ITEMS:
-        cursor, copied = scan_copied(keyspace, options.cursor, options.count)
-        steps = scan_incrementally(keyspace, keyspace.db_index, cursor, copied, options)
-        return SteppedReply(steps, [copied], looks_up=True)
+    start, end = scan_range(keyspace, options.cursor, options.count)
+    if needs_steps(keyspace, start, end):
+        return scan_incrementally(keyspace, start, end, b"%d" % start, options)
     cursor, keys = scan_keys(keyspace, options.cursor, options.count)
     return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
 
 
 def scan_incrementally(
-    keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
-) -> Steps[Reply]:
-    """Return the reply for a page that `scan_copied` returned."""
-    found = yield from _filter_incrementally(
-        keyspace, db, copied, options.matches, options.type_name
-    )
-    return [b"%d" % cursor, found]
+    keyspace: Keyspace, start: int, end: int, cursor: bytes, options: ScanOptions
+) -> SteppedReply:
+    """Return the page with these positions, whose next cursor is `cursor`."""
+
+    def has_type(key: bytes, value: Value, has_deadline: bool) -> bool:
+        return type_name(value).lower() == options.type_name
+
+    walk = walk_keys(keyspace, start, end, None if options.type_name is None else has_type)
+    is_plain = is_plain_read(keyspace)
+    array = _array(KeyList().collecting(walk, options.matches, False), is_plain)
+    looks_up = not is_plain or options.type_name is not None
+    return SteppedReply(_page(cursor, array), [], looks_up)
+
+
+def _page(cursor: bytes, array: Steps[Reply]) -> Steps[Reply]:
+    return [cursor, (yield from array)]
 
 
 @command(arity=1, flags=READONLY, group="generic",
          tips=("request_policy:all_shards", "nondeterministic_output"))  # fmt: skip
-def randomkey(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    return random_key(keyspace)
+def randomkey(keyspace: Keyspace, argv: Argv) -> Reply:
+    if keyspace.size() < LONG_ITEMS or not is_plain_read(keyspace):
+        return random_key(keyspace)
+    key = sample_key(keyspace)
+    if key is None:  # nearly all have expired
+        return SteppedReply(_any_key(walk_keys(keyspace, 0, keyspace.size())), [])
+    return key
+
+
+def _any_key(walk: KeyWalk) -> Steps[bytes | None]:
+    while walk.has_more():
+        if found := (yield from walk.step()):
+            return found[0]
+    return None
 
 
 def _type_at(keyspace: Keyspace, key: bytes) -> str:

@@ -1,10 +1,9 @@
 """Read-only CLUSTER subcommands, CLUSTER FAILOVER, READONLY, READWRITE and ASKING."""
 
-from collections.abc import Iterator
-from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.generic.scan import needs_steps
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -18,14 +17,17 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import BadSubcommand, BadSyntax, ClusterDisabled, CommandError, quoted
+from respkv.keyspace.key_walk import KeyWalk
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.node.cluster_service import ClusterService
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.frontend.connection import Connection
 from respkv.node.routing.router import ClusterRouter
-from respkv.node.stats.slot_stats import slot_stats
+from respkv.node.stats.slot_stats import count_keys_in_slot, keys_in_slot, slot_stats
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
-from respkv.wire.reply import OK, Reply, Verbatim
+from respkv.steps import Steps
+from respkv.wire.reply import OK, Reply, SteppedReply, Verbatim
 from respkv.wire.run import Argv
 
 _QUERY: Final = CONNECTION | STALE
@@ -153,7 +155,10 @@ def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
     slot = parse_int64(argv[2])
     if not 0 <= slot < SLOTS:
         raise CommandError(b"ERR Invalid slot")
-    return sum([1 for _ in _keys_in_slot(session, cluster, slot)])
+    keyspace = _led_keyspace(session, cluster, slot)
+    if keyspace is None:
+        return 0
+    return _stepped(keyspace, count_keys_in_slot(KeyWalk(keyspace, 0), slot))
 
 
 @command(name="CLUSTER|GETKEYSINSLOT", arity=4, flags=_QUERY, group="cluster", tips=VARIES)
@@ -163,7 +168,10 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
     slot, count = parse_int64(argv[2]), parse_int64(argv[3])
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError(b"ERR Invalid slot or number of keys")
-    return list(islice(_keys_in_slot(session, cluster, slot), min(count, 1 << 40)))
+    keyspace = _led_keyspace(session, cluster, slot)
+    if keyspace is None:
+        return []
+    return _stepped(keyspace, keys_in_slot(KeyWalk(keyspace, 0), slot, count))
 
 
 @command(name="CLUSTER|SLOT-STATS", arity=-4, flags=_QUERY | LOADING, group="cluster",
@@ -174,12 +182,15 @@ def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
     return slot_stats(session.node.reported_replicas(), view.partitions, argv)
 
 
-def _keys_in_slot(session: Connection, cluster: ClusterService, slot: int) -> Iterator[bytes]:
+def _led_keyspace(session: Connection, cluster: ClusterService, slot: int) -> Keyspace | None:
     keyspace = cluster.keyspace(cluster.view.partition_of_slot[slot])
     led = [replica.keyspace for replica in session.node.reported_replicas()]
-    if keyspace is None or keyspace not in led:
-        return iter(())
-    return (key for key in keyspace.databases[0].iter_keys() if slot_of(key) == slot)
+    return keyspace if keyspace in led else None
+
+
+def _stepped(keyspace: Keyspace, steps: Steps[Reply]) -> Reply:
+    reply = SteppedReply(steps, [])
+    return reply if needs_steps(keyspace, 0, keyspace.size()) else reply.finish()
 
 
 # --- leadership ----------------------------------------------------------------------------------

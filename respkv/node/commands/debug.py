@@ -31,17 +31,32 @@ from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_dig
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.values import Container, Value
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.script_calls import ScriptSession
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.routing.router import ClusterRouter
 from respkv.scripts.preemption import checkpoint
-from respkv.wire.reply import OK, BigNumber, EncodedReply, Reply, SetReply, Verbatim, encode
+from respkv.semantics import POPULATE_SEMANTICS
+from respkv.wire.reply import (
+    OK,
+    BigNumber,
+    EncodedReply,
+    Reply,
+    SetReply,
+    SteppedReply,
+    Verbatim,
+    encode,
+    frozen,
+)
 from respkv.wire.run import Argv, encode_command
 
 logger = logging.getLogger("respkv")
 
 SLEEP_STEP_SECONDS: Final = 0.001
+POPULATED_BYTES: Final = 2 << 20  # by one entry, which then takes about 20 ms
+POPULATED_KEY_BYTES: Final = 512  # the cost of a key, beside its prefix and value
+DIGESTED_BYTES: Final = 2 << 20  # less data is digested at once
 RELOAD_OPTIONS: Final = frozenset((b"MERGE", b"NOFLUSH", b"NOSAVE"))
 
 
@@ -50,7 +65,7 @@ def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
     name = argv[1].upper()
     if name in (b"POPULATE", b"RELOAD", b"LOADAOF"):
         raise CommandError(b"ERR DEBUG %b is not allowed in a transaction" % name)
-    return _reply_to(session, argv)
+    return frozen(_reply_to(session, argv))
 
 
 @command(arity=-2, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE, group="server",
@@ -173,15 +188,9 @@ def _digest(session: Connection, argv: Argv) -> Reply:
     """Return the digest of all data; in cluster mode, of the partitions that this node leads."""
     replicas = session.node.replicas()
     keyspaces = [each.keyspace for each in replicas if each.leads or each.forwards_writes]
-
-    def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
-        return [
-            (key, value, deadline_ms is not None)
-            for database in [keyspace.databases[db] for keyspace in keyspaces]
-            for key, value, deadline_ms in database.iter_items()
-        ]
-
-    return shown(dataset_digest(session.node.config["databases"], keys_of))
+    reply = SteppedReply(dataset_digest(keyspaces), [], looks_up=True)
+    size = sum(database.used_bytes() for each in keyspaces for database in each.databases)
+    return reply if size > DIGESTED_BYTES else reply.finish()
 
 
 def _digest_value(session: Connection, argv: Argv) -> Reply:
@@ -218,7 +227,7 @@ def _reload(session: Connection, argv: Argv) -> Reply:
 
 
 def _populate(session: Connection, argv: Argv) -> None:
-    """Create the keys of DEBUG POPULATE with a single log entry."""
+    """Create the keys of DEBUG POPULATE through the log."""
     count, size = int64_or_none(argv[2]), int64_or_none(argv[4]) if len(argv) > 4 else 0
     refusal = b""
     if count is None or size is None or count < 0 or size < 0:
@@ -231,8 +240,38 @@ def _populate(session: Connection, argv: Argv) -> None:
     populate = [
         b"RESPKV.POPULATE", argv[2], argv[3] if len(argv) > 3 else b"key", b"%d" % (size or 0)
     ]  # fmt: skip
+    per_entry = POPULATED_BYTES // (POPULATED_KEY_BYTES + len(populate[2]) + (size or 0)) + 1
+    if (count or 0) > per_entry and session.node.semantics_in_use() >= POPULATE_SEMANTICS:
+        session.wait()
+        session.block_when_answered(lambda: _populate_from(session, populate, 0, per_entry))
+        return
     internal = _internal(populate[0])
     session.node.router.submit_write(session, internal, [populate], encode_command(populate))
+
+
+def _populate_from(session: Connection, populate: Argv, start: int, per_entry: int) -> None:
+    """Log one part of the keys, and the next once that is applied."""
+    node, count = session.node, int(populate[1])
+    end = min(start + per_entry, count)
+
+    def applied(reply: Reply) -> None:
+        if isinstance(reply, CommandError):
+            if start:  # a refusal would claim that nothing has changed
+                reply = CommandError(b"ERR stopped after %d keys: %b" % (start, reply.text))
+        elif end < count:
+            _populate_from(session, populate, end, per_entry)
+            return
+        else:
+            session.written_index = node.replica.applied_index
+        if not session.closing:
+            node.router.answer(session, reply)
+            session.resume()
+
+    client = InternalClient(
+        session.db, lambda reply: node.call_soon(lambda: applied(reply)), session.close_unknown
+    )
+    argv = [populate[0], b"%d" % end, *populate[2:], b"%d" % start]
+    node.replica.submit_write(client, _internal(argv[0]), [argv], encode_command(argv))
 
 
 def _internal(name: bytes) -> Command:

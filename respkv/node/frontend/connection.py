@@ -484,7 +484,7 @@ class Connection(Dispatcher):
         long = streamed.current
         if long is None or self._transport.is_closing():
             return False
-        if not long.is_computed and self.node.is_ahead():
+        if long.looks_up and not long.is_computed and self.node.is_ahead():
             return True
         if long.looks_up and not long.is_computed and streamed.reads_old_keyspace():
             long.end_with(TryAgain())
@@ -494,6 +494,9 @@ class Connection(Dispatcher):
             self._write(data)
         if not has_more:
             self._long_sent()
+        elif streamed.probe is not None:
+            self.node.runtime.prefetch(streamed.probe, partial(self.node.long_replies.add, self))
+            return False
         elif self._reads_slowly:
             streamed.is_stalled = True
         return has_more and not self._reads_slowly
@@ -535,7 +538,10 @@ class Connection(Dispatcher):
 
         def answered() -> None:
             call()
-            self.node.call_soon(self.resume)
+            if self._streamed.is_pending and self._state == DEFERRED:
+                self._state = STREAMING  # its steps must not see the client's later writes
+            else:
+                self.node.call_soon(self.resume)
 
         self._when_answered = answered
         self._check_answered()

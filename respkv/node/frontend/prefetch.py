@@ -1,11 +1,16 @@
 """Probes a client's requests in the replicas that will serve them."""
 
+from contextlib import suppress
+
+from respkv.errors import CommandError
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
+from respkv.node.frontend.once_pipeline import BYTES_MAX
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.prefetch import CommandProbe
 from respkv.replica.replica import Replica
 from respkv.storage.prefetch import Probe
+from respkv.wire.request import parse_batch
 from respkv.wire.run import Run
 
 
@@ -30,4 +35,10 @@ def probe_requests(router: Replica | ClusterRouter, client: Session, runs: list[
     else:
         probe = CommandProbe([] if router.refusals.busy else router.keyspace.databases, client.db)
     probe.add_runs(runs)
+    for argvs, _ in runs:
+        if len(argvs[0]) == 5 and argvs[0][0] == b"RESPKV.ONCE":
+            for argv in argvs:
+                if argv[3] == b"RESPKV.PIPELINE" and len(argv[4]) <= BYTES_MAX:
+                    with suppress(CommandError):
+                        probe.add_runs(parse_batch(argv[4]))
     return probe

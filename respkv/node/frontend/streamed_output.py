@@ -2,6 +2,7 @@
 
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import error_reply
+from respkv.storage.prefetch import Probe
 from respkv.wire.streamed_reply import Encoded, StreamedReply
 
 
@@ -18,6 +19,7 @@ class StreamedOutput:
         self.is_pending = False
         self.current: StreamedReply | None = None  # the reply that is being sent
         self.is_stalled = False  # `current` is not scheduled until the write buffer has drained
+        self.probe: Probe | None = None  # the cold records at which the last slice has ended
         self._node = node
         self._keyspaces_replaced = 0  # the node's counter when `is_pending` became true
 
@@ -50,9 +52,11 @@ class StreamedOutput:
         node = self._node
         parts: list[bytes] = []
         part: bytes | None = b""
-        while part is not None and node.long_replies.has_time():
+        self.probe = None
+        while part is not None and self.probe is None and node.long_replies.has_time():
             try:
                 part = reply.next_part()
+                self.probe = reply.pop_probe()
             except Exception as error:
                 answer = error_reply(error, [])
                 node.stats.count_error(answer)

@@ -7,7 +7,7 @@ from respkv.clock import Rng
 from respkv.commands.common.scan_options import parse_cursor
 from respkv.commands.table import WRITE, Command
 from respkv.errors import CommandError, LeadersChanged
-from respkv.node.routing.keys_fan_out import all_or_error
+from respkv.node.routing.keys_fan_out import all_keys
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator
 from respkv.replica.client import Client
@@ -206,12 +206,22 @@ def _any(replies: list[tuple[int, Reply]]) -> Reply:
     if error is not None:
         return error
     found = [reply for _, reply in replies if reply is not None]
-    return found[0] if found else None  # the partitions were queried in random order
+    keys = [reply for reply in found if not isinstance(reply, SteppedReply)]
+    if keys:
+        return keys[0]  # the partitions were queried in random order
+    return SteppedReply(_first_found(found), []) if found else None
+
+
+def _first_found(searches: list[SteppedReply]) -> Steps[Reply]:
+    for search in searches:
+        if (key := (yield from search.steps)) is not None:
+            return key
+    return None
 
 
 FAN_OUT_COMMANDS: Final[dict[bytes, Combine]] = {
     b"DBSIZE": _sum,
-    b"KEYS": all_or_error,  # see `KeysReplyBuilder`
+    b"KEYS": all_keys,
     b"FLUSHALL": _ok,
     b"FLUSHDB": _ok,
     **dict.fromkeys(CHANGES_LIBRARIES | SHOWS_LIBRARIES, _first),

@@ -5,8 +5,7 @@
 connection's `ReplyOrder` merges their replies back into request order.
 """
 
-from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from respkv.cluster.redirect import redirect
 from respkv.cluster.view import ClusterView
@@ -27,7 +26,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
-from respkv.node.routing.keys_fan_out import KeysReplyBuilder, keys_of_partition
+from respkv.node.routing.keys_fan_out import keys_of_partition
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
@@ -562,48 +561,17 @@ class ClusterRouter:
             self._loop.call_soon(connection.resume)
 
         self._defer(connection, argvs[1:])
-        copies_keys = command.name == b"KEYS"
         fan_out = FanOut(
             self.replicas,
             wanted,
             self.calls,
             self._libraries,
-            command.with_handler(keys_of_partition) if copies_keys else command,
+            command.with_handler(keys_of_partition) if command.name == b"KEYS" else command,
             argvs[0],
             FAN_OUT_COMMANDS[command.name],
-            self._keys_callback(connection, argvs[0], done) if copies_keys else done,
+            done,
         )
         fan_out.start(self.view.partitions, self._runtime.rng)
-
-    def _keys_callback(
-        self,
-        connection: Session,
-        argv: Argv,
-        done: Callable[[Reply], None],
-    ) -> Callable[[Reply], None]:
-        """Return the callback that builds the KEYS reply from copied keys; `done` gets errors."""
-        reply_order = self._reply_order(connection)
-
-        def listed(encoded: bytes) -> None:
-            reply_order.in_fan_out = False
-            self._runtime.replies_ready(connection)
-            connection.append_encoded([encoded])
-            self._loop.call_soon(connection.resume)
-
-        def copied(reply: Any) -> None:
-            if isinstance(reply, CommandError):
-                done(reply)
-                return
-            builder = KeysReplyBuilder(
-                self.replicas,
-                argv[1],
-                self._loop.call_soon,
-                lambda: self._reply_orders.get(connection.id) is reply_order,
-                listed,
-            )
-            builder.start(reply)
-
-        return copied
 
     # --- replies -----------------------------------------------------------------------------
 

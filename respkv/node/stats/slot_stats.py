@@ -1,4 +1,4 @@
-"""CLUSTER SLOT-STATS. Keys are counted on demand: a counter per slot would slow down writes."""
+"""The keys of slots. They are counted on demand: a counter per slot would slow down writes."""
 
 from collections import Counter
 from typing import Final, NamedTuple
@@ -7,13 +7,13 @@ from respkv.cluster.view import first_slot
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.generic.cluster_scan import parse_slot
 from respkv.errors import BadSubcommand, BadSyntax, CommandError
+from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.run import Argv
 
-STEP_KEYS: Final = 2_000
 _METRIC: Final = b"key-count"
 
 
@@ -27,22 +27,41 @@ def slot_stats(replicas: list[Replica], partitions: int, argv: Argv) -> Reply:
     """Return the reply for these replicas' slots; raise CommandError if `argv` is invalid."""
     query = _parse(argv)
     slots: list[int] = []
-    copies = []
+    walks = []
     for replica in replicas:
         start = max(query.slots.start, first_slot(replica.partition, partitions))
         stop = min(query.slots.stop, first_slot(replica.partition + 1, partitions))
         if start < stop:
             slots += range(start, stop)
-            copies.append(replica.keyspace.databases[0].copy_keys())
-    return SteppedReply(_count(query, slots, copies), [*copies])
+            walks.append(KeyWalk(replica.keyspace, 0))
+    return SteppedReply(_count(query, slots, walks), [])
 
 
-def _count(query: _Query, slots: list[int], copies: list[list[bytes]]) -> Steps[Reply]:
+def count_keys_in_slot(walk: KeyWalk, slot: int) -> Steps[Reply]:
+    """Return how many keys of a walk are in a slot."""
+    return (yield from _count_by_slot([walk]))[slot]
+
+
+def keys_in_slot(walk: KeyWalk, slot: int, count: int) -> Steps[Reply]:
+    """Return up to `count` keys of a walk that are in a slot."""
+    found: list[bytes] = []
+    while len(found) < count and walk.has_more():
+        keys = yield from walk.step()
+        found += [key for key in keys if slot_of(key) == slot]
+    found.reverse()
+    return found[:count]
+
+
+def _count_by_slot(walks: list[KeyWalk]) -> Steps[Counter[int]]:
     counts: Counter[int] = Counter()
-    for keys in copies:
-        for start in range(0, len(keys), STEP_KEYS):
-            counts.update(map(slot_of, keys[start : start + STEP_KEYS]))
-            yield 0
+    for walk in walks:
+        while walk.has_more():
+            counts.update(map(slot_of, (yield from walk.step())))
+    return counts
+
+
+def _count(query: _Query, slots: list[int], walks: list[KeyWalk]) -> Steps[Reply]:
+    counts = yield from _count_by_slot(walks)
     slots.sort(key=lambda slot: (query.direction * counts[slot], slot))
     yield 0
     return [[slot, {_METRIC: counts[slot]}] for slot in slots[: query.limit]]

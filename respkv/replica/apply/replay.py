@@ -91,6 +91,7 @@ def _replay(
             keyspace.select(db)
         handler = checked(handler, principal, keyspace)
         for argv in argvs:
+            keyspace.trim_cache()
             try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
                 handler(keyspace, argv)
             except Exception as error:

@@ -107,6 +107,7 @@ class SpeculativeRun:
         began = keyspace.node.command_stats.clock()
         run = handler if kind == LOGGED else checked(handler, principal, keyspace)
         for argv in argvs:
+            keyspace.trim_cache()
             refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
             # The entry records no principals, so denied commands are not logged
             if refusal is not None:

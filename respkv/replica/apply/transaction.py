@@ -150,6 +150,7 @@ class Transaction:
         keyspace.context.may_block = False
         replies: list[Reply] = []
         for handler, command_argv, local in self.commands:
+            keyspace.trim_cache()
             if local:
                 reply = execute(handler, self.client, command_argv)
             else:
@@ -183,6 +184,7 @@ class Transaction:
         began = keyspace.node.command_stats.clock()
         keyspace.context.may_block = False
         for handler, command_argv, local in self.commands:
+            keyspace.trim_cache()
             command = lookup(command_argv[0])
             flags = 0 if command is None else command.flags
             reply: Reply = None

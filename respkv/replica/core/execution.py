@@ -77,6 +77,7 @@ class Executor:
             began = keyspace.node.command_stats.clock()
             run = checked(handler, principal, keyspace)
             for argv in argvs:
+                keyspace.trim_cache()
                 try:
                     replies.append(run(keyspace, argv))
                 except Exception as error:

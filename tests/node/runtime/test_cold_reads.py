@@ -23,14 +23,14 @@ _numbers = count()
 
 def displace(client: Client) -> None:
     """Push all earlier keys out of the cache and the write buffer, and cache the key `{t}hot`."""
-    for _ in range(5):  # not more: compaction would move the keys back into the buffer
+    for _ in range(5):
         client.pipeline(*[("SET", f"{{t}}{next(_numbers)}", "x" * 2_000) for _ in range(15)])
     for _ in range(2):
         client.call("SET", "{t}hot", "hot")
 
 
 @contextmanager
-def stalled(server: ServerProcess, client: Client, *commands: str) -> Iterator[None]:
+def stalled(server: ServerProcess, client: Client, *commands: Any) -> Iterator[None]:
     """Send commands, and enter once a read on the server is stalled."""
     stalled_mark(server.directory).unlink(missing_ok=True)
     cold_flag(server.directory).touch()
@@ -53,7 +53,9 @@ def standalone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProce
 def client(standalone: ServerProcess) -> Iterator[Client]:
     """A client of a server whose keys `n`, `s`, and `other` in database 1, are not cached."""
     with Client(standalone.port) as client:
-        client.pipeline("FLUSHALL", "SELECT 1", "SET other 7", "SELECT 0", "SET n 1", "SADD s a")
+        # After FLUSHALL, compaction could move these keys back into the write buffer.
+        client.call("DEL", "s", "new", "union", "unrelated")
+        client.pipeline("SELECT 1", "SET other 7", "SELECT 0", "SET n 1", "SADD s a")
         displace(client)
         yield client
 
@@ -70,6 +72,9 @@ CASES: dict[str, list[Any]] = {
     "OBJECT ENCODING n": [b"int"],
     "SELECT 1; GET other": [b"7"],
     "COPY {t}hot other DB 1": [0],
+    "KEYS n": [[b"n"]],
+    "MULTI; KEYS n; EXEC": [[[b"n"]]],
+    "SCAN 0 COUNT 2000 TYPE set; ECHO last": [[b"0", [b"s"]], b"last"],
     "SELECT 1; FLUSHDB; DBSIZE": [0],
 }
 
@@ -80,6 +85,13 @@ def test_others_are_served_meanwhile(standalone: ServerProcess, client: Client, 
     with stalled(standalone, client, *commands), Client(standalone.port) as other:
         assert other.pipeline("GET {t}hot", "INCR unrelated") == [b"hot", 1]
     assert client.replies(len(commands))[-len(last_replies) :] == last_replies
+
+
+def test_the_keys_of_a_retriable_pipeline(standalone: ServerProcess, client: Client) -> None:
+    call = "RESPKV.ONCE", "other", "1", "RESPKV.PIPELINE", b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"
+    with stalled(standalone, client, call):
+        assert standalone.ask(b"INCR unrelated") == b":1\r\n"
+    assert client.reply() == [2]
 
 
 def test_malformed_commands_get_their_errors(client: Client) -> None:
@@ -98,6 +110,16 @@ def test_a_sweep_does_not_block(standalone: ServerProcess, client: Client) -> No
     finally:
         cold_flag(standalone.directory).unlink()
     wait_until(lambda: b"db2:" not in client.call("INFO", "keyspace"))
+
+
+def test_eviction_does_not_block(tmp_path: Path) -> None:
+    server = ServerProcess(tmp_path / "data", *SMALL_CACHE, program=FAULTY)
+    with server, Client(server.port) as client:
+        displace(client)
+        with stalled(server, client, "CONFIG SET maxmemory-policy allkeys-lru maxmemory 1"):
+            assert server.ask(b"PING") == b"+PONG\r\n"
+        client.reply()
+        wait_until(lambda: client.call("DBSIZE") == 0)
 
 
 def test_replicas_wait_for_the_commands_of_other_nodes(tmp_path: Path) -> None:

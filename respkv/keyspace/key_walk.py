@@ -1,0 +1,118 @@
+"""Visits the keys that a database had at one instant, in steps, without copying them."""
+
+import weakref
+from collections.abc import Callable
+from typing import Final
+
+from respkv.errors import TryAgain
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.hash import has_only_expired_fields
+from respkv.keyspace.types.values import Value
+from respkv.steps import Prefetch, Steps
+from respkv.storage.prefetch import Probe
+
+STEP_KEYS: Final = 500
+STEP_BYTES: Final = 1 << 20
+
+# Gets a key, its value and whether it has a deadline; returns whether the walk reports the key.
+Inspect = Callable[[bytes, Value, bool], bool]
+
+
+class KeyWalk:
+    """Walks down from `end` to `start`, and reports each key exactly once. It caches nothing.
+
+    New keys get positions that are already passed. So only a removal disturbs the walk, and the
+    database announces it. Values are those at the time of the visit. A key that moves below `start`
+    is left to the next page of the scan.
+
+    The database refers to the walk weakly, so a reply that is dropped needs no cleanup.
+    """
+
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        db: int,
+        start: int = 0,
+        end: int | None = None,
+        *,
+        expired_before_ms: int = 0,
+        inspect: Inspect | None = None,
+    ) -> None:
+        database = self._database = keyspace.databases[db]
+        self._store = keyspace.backing.store
+        self._start = start
+        self._end = database.size() if end is None else end
+        self._expired_before_ms = expired_before_ms
+        self._checks_expiry = database.may_have_expired(expired_before_ms)
+        self._inspect = inspect
+        self._found: list[bytes] = []  # not yet reported
+        self._skipped: set[int] = set()  # positions ahead, to which a new or visited key has moved
+        database.walks.append(weakref.ref(self, database.walks.remove))
+
+    def has_more(self) -> bool:
+        """Return whether `step` must be called again."""
+        return self._end > self._start or bool(self._found)
+
+    def step(self) -> Steps[list[bytes]]:
+        """Return the next few keys, perhaps none.
+
+        Raises:
+            TryAgain: the keyspace has been replaced or deleted.
+        """
+        yield 0
+        self._check_open()
+        probe = Probe()
+        stop = self._database.probe_range(
+            max(self._start, self._end - STEP_KEYS), self._end, STEP_BYTES, probe
+        )
+        if probe.cold:
+            yield Prefetch(probe)
+            self._check_open()
+        stop = min(stop, self._end)
+        if self._skipped or self._checks_expiry or self._inspect is not None:
+            for position in range(self._end - 1, stop - 1, -1):
+                self._visit(position)
+        else:
+            self._found += self._database.copy_keys(stop, self._end)[::-1]
+        found, self._found, self._end = self._found, [], stop
+        return found
+
+    def before_removal(self, position: int) -> None:
+        """Handle the removal of a cached key, whose position the last key will take."""
+        last = self._database.size() - 1
+        if self._start <= position < self._end:
+            self._visit(position)
+            if last >= self._end or last in self._skipped:
+                self._skipped.add(position)
+        self._skipped.discard(last)
+        self._end = min(self._end, last)
+
+    def before_drop(self) -> None:
+        """Keep the records of a database that is being flushed, as compaction no longer will."""
+        if self._store is not None:
+            table = self._database.cache.table
+            table.kept_files = dict(table.records.files)
+            names = [file.name for file in table.kept_files.values()]
+            self._store.file_set.hold(names)
+            weakref.finalize(self, self._store.file_set.release, names)
+
+    def _check_open(self) -> None:
+        if self._store is not None and self._store.is_closed:
+            raise TryAgain
+
+    def _visit(self, position: int) -> None:
+        if position in self._skipped:
+            self._skipped.remove(position)
+            return
+        database, now_ms = self._database, self._expired_before_ms
+        deadline_ms = database.deadlines.at(position)
+        if 0 <= deadline_ms < now_ms:
+            return
+        if self._inspect is None:
+            key = database.key_at(position)
+        else:
+            key, value = database.item_at(position)
+            if not self._inspect(key, value, deadline_ms >= 0):
+                return
+        if not (self._checks_expiry and has_only_expired_fields(database.get_cached(key), now_ms)):
+            self._found.append(key)
