@@ -61,8 +61,8 @@ class _Deployment:
         """Restart a follower after the others have dropped the log that it lacks."""
         leader, (follower, other) = self.nodes.leader_and_followers()
         follower.stop()
-        send(leader.port, in_order(MIX, int(self._keys * SAMPLE_SHARE)))
         time.sleep(2)  # the log is kept for a follower that has responded lately
+        send(leader.port, in_order(MIX, int(self._keys * SAMPLE_SHARE)))
         for node in (leader, other):
             with Client(node.port, TIMEOUT_SECONDS) as client:
                 client.call(b"SAVE")
