@@ -14,11 +14,8 @@ import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import Any, Final
 
-from respkv.system import cgroup
-from respkv.system.portable import IDLE_NICENESS
 from respkv.system.posix import Posix
 
 _PR_SET_PDEATHSIG: Final = 1
@@ -87,12 +84,6 @@ class Linux(Posix):
     def exit_with_parent(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
-    def lower_priority(self, niceness: int) -> None:
-        super().lower_priority(niceness)
-        if niceness >= IDLE_NICENESS:
-            with suppress(OSError):  # a sandbox may refuse it
-                os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-
     def volunteer_for_oom_kill(self) -> None:
         with suppress(OSError), open("/proc/self/oom_score_adj", "wb") as file:
             file.write(b"1000")
@@ -100,14 +91,6 @@ class Linux(Posix):
     def thread_cpu_seconds(self) -> tuple[float, float] | None:
         usage = resource.getrusage(resource.RUSAGE_THREAD)
         return usage.ru_utime, usage.ru_stime
-
-    def cpu_seconds_of(self, process_id: int) -> float | None:
-        try:
-            with open(f"/proc/{process_id}/stat", "rb") as file:
-                fields = file.read().rpartition(b")")[2].split()
-        except OSError:
-            return None
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def use_ascii_letters(self) -> None:
         if locale.getencoding() != "UTF-8":
@@ -122,13 +105,6 @@ class Linux(Posix):
                 return file.read(64).strip()
         except OSError:
             return b""
-
-    def memory_headroom(self) -> int | None:
-        try:
-            membership = Path("/proc/self/cgroup").read_text()
-        except OSError:
-            return None
-        return cgroup.memory_headroom(Path("/sys/fs/cgroup"), membership)
 
     def resident_bytes(self) -> int:
         with open("/proc/self/statm", "rb") as file:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
-IDLE_NICENESS: Final = 20  # this niceness selects idle scheduling, where available
+
 CACHED_READ_SECONDS: Final = 0.000_05
 CACHED_BYTES_PER_SECOND: Final = 500e6
 SLOW_READ_SHARE: Final = 20  # timed reads wait for the device for 1/20 of the time at most
@@ -156,10 +156,6 @@ class System(ABC):
         """Return the user and system time of the calling thread; None: unknown."""
         return None
 
-    def cpu_seconds_of(self, process_id: int) -> float | None:
-        """Return the user and system time of another process; None: unknown."""
-        return None
-
     def boot_id(self) -> bytes:
         """Return the machine's boot id; empty: unknown."""
         return b""
@@ -167,10 +163,6 @@ class System(ABC):
     def memory_bytes(self) -> int:
         """Return how much memory the machine has; 0: unknown."""
         return 0
-
-    def memory_headroom(self) -> int | None:
-        """Return how many more bytes this container or service may allocate; None: no limit."""
-        return None
 
     def resident_bytes(self) -> int:
         """Return this process's resident set size; 0: unknown."""
