@@ -5,9 +5,10 @@
 A standalone server is filled and saved. Then it gets the writes, which keep the collection's size,
 and a BGSAVE in their middle. With more writes than the default, the server also saves by itself. CPU
 includes all processes, and disk writes include the log. The pause is the most CPU time that the loop
-used during one pipeline, which other load on the machine does not inflate.
+used while another client's PING waited, which other load on the machine does not inflate.
 """
 
+import select
 import sys
 import tempfile
 import time
@@ -16,7 +17,7 @@ from pathlib import Path
 
 from bench.harness.client import Client
 from bench.harness.processes import START_SECONDS, Build, Server, running
-from bench.micro.stalls import call_unparsed, cpu_seconds
+from bench.micro.stalls import cpu_seconds
 from bench.report import BASELINE
 from respkv.wire.run import encode_command
 
@@ -42,12 +43,18 @@ def pipelines(write: Write, size: int, start: int, count: int) -> list[bytes]:
 
 
 def longest_pause(server: Server, client: Client, requests: Iterable[bytes]) -> float:
-    """Send the requests; return the event loop's most CPU seconds from one reply to the next."""
-    longest, before = 0.0, cpu_seconds(server.process.pid)
-    for request in requests:
-        call_unparsed(client, request)
-        now = cpu_seconds(server.process.pid)
-        longest, before = max(longest, now - before), now
+    """Send the requests, each with a PING of another client; return the longest pause."""
+    longest = 0.0
+    with Client(server.port, START_SECONDS) as other:
+        for request in requests:
+            client.send_bytes(request + b"ECHO end\r\n")
+            other.send(b"PING")
+            began = now = cpu_seconds(server.process.pid)
+            while not select.select([other.socket], [], [], 0.0005)[0]:
+                longest, now = max(longest, now - began), cpu_seconds(server.process.pid)
+            other.reply()
+            while client.reply() != b"end":
+                pass
     return longest
 
 

@@ -43,6 +43,7 @@ _INTERSECTIONS: Final = frozenset((b"SINTERSTORE", b"ZINTERSTORE"))
 _DIFFERENCES: Final = frozenset((b"SDIFFSTORE", b"ZDIFFSTORE"))
 # Reads of any number of keys, which a transaction with writes cannot run in steps.
 _KEY_WALKS: Final = frozenset((b"KEYS", b"SCAN", b"CLUSTERSCAN", b"DEBUG"))
+_RENAMES: Final = (b"RENAME", b"RENAMENX", b"MOVE")
 _RANGED_ITEM_BYTES: Final = 200
 
 
@@ -68,6 +69,12 @@ def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, b
     if name in _DIFFERENCES:
         return sizes[0] if sizes else 0, destination
     return sum(sizes), destination
+
+
+def renamed_key(command: Command, argv: Argv) -> bytes | None:
+    """Return the key that a call renames or moves. It creates no data, but needs a new record."""
+    command, argv = _called(command, argv)
+    return argv[1] if command.name in _RENAMES else None
 
 
 def _called(command: Command, argv: Argv) -> tuple[Command, Argv]:
@@ -215,7 +222,7 @@ _ESTIMATORS: Final[dict[bytes, Callable[[Database, Argv], int]]] = {
     **dict.fromkeys(b"RESTORE RESTORE-ASKING".split(), _restore_size),
     **dict.fromkeys(b"SCAN CLUSTERSCAN".split(), _page_size),
     b"KEYS": lambda database, argv: database.size(),
-    b"COPY": lambda database, argv: 0,  # copies only references
+    **dict.fromkeys((b"COPY", *_RENAMES), lambda database, argv: 0),  # they copy only references
     b"ZRANGESTORE": partial(_range_size, 2, ANY),
     b"ZREMRANGEBYRANK": partial(_range_size, 1, RANK),
     b"ZREMRANGEBYSCORE": partial(_range_size, 1, SCORE),

@@ -80,6 +80,10 @@ class Database:
             deadline_ms = -1 if position < 0 else self.deadlines.at(position)
         return None if deadline_ms < 0 else deadline_ms
 
+    def rewrite_bytes(self, key: bytes) -> int:
+        """Estimate how much must be written if `key` is renamed, without reading it."""
+        return self.cache.rewrite_bytes(key)
+
     def key_at(self, position: int) -> bytes:
         """Return the key at a position below `size()`."""
         return self.cache.key_at(position)

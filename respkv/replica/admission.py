@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.commands.cost import estimate_cost
+from respkv.commands.cost import estimate_cost, renamed_key
 from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command, lookup
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
@@ -112,6 +112,9 @@ class CostEstimator:
     ) -> tuple[int, bytes]:
         """Return the estimated size of a command's result in bytes, and its destination key."""
         database = keyspace.databases[db]
+        renamed = renamed_key(command, argv)
+        if renamed is not None:
+            return database.rewrite_bytes(renamed), renamed
         result_bytes = self._result_bytes
 
         def size_of(key: bytes) -> int:

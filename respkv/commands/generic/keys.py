@@ -66,14 +66,14 @@ def type_(keyspace: Keyspace, argv: Argv) -> str:
     return "none" if value is None else type_name(value)
 
 
-@command(arity=3, flags=WRITE, group="generic",
+@command(arity=3, flags=WRITE | EXPANDS, group="generic",
          specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
 def rename(keyspace: Keyspace, argv: Argv) -> str:
     _rename(keyspace, argv[1], argv[2], replace=True)
     return OK
 
 
-@command(arity=3, flags=WRITE | FAST, group="generic",
+@command(arity=3, flags=WRITE | FAST | EXPANDS, group="generic",
          specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW insert", (2, 2, 1))))  # fmt: skip
 def renamenx(keyspace: Keyspace, argv: Argv) -> int:
     return int(_rename(keyspace, argv[1], argv[2], replace=False))
@@ -98,7 +98,13 @@ def copy(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(arity=3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW access update")
+@command(
+    arity=3,
+    flags=WRITE | FAST | EXPANDS,
+    group="generic",
+    keys=(1, 1, 1),
+    access="RW access update",
+)
 def move(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     if in_cluster(keyspace):

@@ -27,13 +27,16 @@ from respkv.keyspace.cache.value_records import (
 )
 from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
+from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.keyspace.types.values import Value
 from respkv.storage.checkpoint import Checkpoint
+from respkv.storage.records import size_at
 from respkv.storage.table import Table, key_in, payload_in
 
 CACHED_KEY_BYTES: Final = 360  # the objects of a cached key, and its entries in two dicts
 UNLIMITED: Final = 1 << 60
 CLEAN: Final = 0
+COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
 WRITE_COST: Final = 512  # of one record, in bytes of payload
 _NONE_SHARED: Final[list[bytes]] = []
 
@@ -69,15 +72,32 @@ class CacheBudget:
         self.misses = 0  # lookups that have read a record
         self.is_partial = False  # some key has been outside its cache, so commands are probed
         self.caches: list[Cache] = []
+        self._copied_bytes = 0
         self._hand = 0
 
     def trim(self) -> None:
         """Evict down to the limit. No running handler may be about to change a value it holds."""
+        limit_bytes, self._copied_bytes = self.limit_bytes, 0
         while self.used_bytes > self.limit_bytes:
             if self._hand >= len(self.caches):
                 self._hand = 0
             if not self.caches[self._hand].evict_some():
                 self._hand += 1
+        self.limit_bytes = limit_bytes
+
+    def postpones(self, string: bytes) -> bool:
+        """Return whether a later `trim` should write a large dirty string; this one then skips it.
+
+        One transaction can COPY a string a thousand times. The copies take no memory, but each
+        needs a record.
+        """
+        if not is_shared(string):
+            return False
+        if self._copied_bytes < COPIED_BYTES_MAX:
+            self._copied_bytes += len(string)
+            return False
+        self.limit_bytes += len(string)
+        return True
 
 
 class Cache:
@@ -151,11 +171,18 @@ class Cache:
         return self._admit_record(key_in(body), position, body)
 
     def position_of(self, key: bytes) -> int:
-        """Return the position of a key, or -1. This and the next two leave the cache as it is."""
+        """Return the position of a key, or -1. This and the next three leave the cache as it is."""
         cached = self.by_key.get(key)
         if cached is not None:
             return cached.position
         return -1 if self.is_complete() else self.table.find(key)[0]
+
+    def rewrite_bytes(self, key: bytes) -> int:
+        """Estimate how much more eviction must write if a key changes; this reads no record."""
+        cached = self.by_key.get(key)
+        if cached is None:
+            return 0 if self.is_complete() else size_at(self.table.likely_address(key))
+        return cached.size if cached.dirty_in == CLEAN and not cached.is_pinned else 0
 
     def key_at(self, position: int) -> bytes:
         """Return the key at a position."""
@@ -304,6 +331,8 @@ class Cache:
                     self.resize(cached)
                     if cached.is_pinned:
                         continue
+                elif cached.size > LARGE_BYTES and budget.postpones(cached.value):
+                    continue
                 self._write(cached)
             self._cold_bytes += cached.stored_size
             budget.is_partial = True

@@ -23,6 +23,11 @@ REFERENCES_IF_LARGE: Final = 6
 _LONG: Final = Struct("<QQI")
 
 
+def is_shared(string: bytes) -> bool:
+    """Return whether a string is large, and several places refer to it."""
+    return len(string) >= LARGE_BYTES and getrefcount(string) > REFERENCES
+
+
 class SharedStrings(Packer):
     """Numbers shared strings in order of appearance; the keyspace must not change meanwhile."""
 

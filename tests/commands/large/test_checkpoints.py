@@ -165,6 +165,16 @@ def test_copies_do_not_multiply_memory_after_a_restart(
     assert peak_bytes(lambda: reopen(keyspace)) < 16 * MIB
 
 
+def test_copies_of_a_string_are_evicted_a_few_at_a_time(keyspace: Keyspace) -> None:
+    run(keyspace, [b"SET", b"k", VALUE], *[[b"COPY", b"k", b"k%d" % n] for n in range(60)])
+    table, budget = keyspace.tables()[0], keyspace.backing.budget
+    for _ in range(30):
+        before = table.live_bytes
+        run(keyspace)
+        assert table.live_bytes - before < 12 * MIB
+    assert budget.used_bytes <= budget.limit_bytes == 4 * MIB
+
+
 def peak_bytes(work: Callable[[], object]) -> int:
     tracemalloc.start()
     try:

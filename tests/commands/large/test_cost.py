@@ -5,12 +5,15 @@ from pathlib import Path
 
 import pytest
 
+from respkv.clock import SeededRng
 from respkv.commands.cost import estimate_cost
 from respkv.commands.table import EXPANDS, resolve
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
 from tests.commands.reference import Argv, Ours, Reference, Served, Server
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 MEMBERS = [b"%d" % number for number in range(15_000)]
 LARGE_BYTES = 20_000
@@ -79,6 +82,22 @@ def test_pipeline_of_unions_stops_at_maxmemory(tmp_path: Path) -> None:
     assert 0 < stored < 10
     assert replies == [b":300"] * stored + [b"-OOM"] * (len(unions) - stored)
     served.close()
+
+
+@pytest.mark.parametrize("name", [b"COPY", b"RENAME", b"RENAMENX"])
+@pytest.mark.parametrize(("size", "entries"), [(10, 1), (900_000, 4)])
+def test_commands_that_rewrite_large_strings_are_spread_over_entries(
+    name: bytes, size: int, entries: int
+) -> None:
+    node, client = OneVoter(FaultyDisk(SeededRng(1))), RecordingClient()
+    for number in range(9):
+        node.write(client, b"SET", b"%d" % number, bytes(size))
+    before = node.replica.applied_index
+    for number in range(8):
+        node.submit(client, name, b"%d" % number, b"new%d" % number)
+    node.turns()
+    assert node.replica.applied_index - before == entries
+    assert node.replica.keyspace.lookup(b"new7") == bytes(size)
 
 
 def pipeline(rng: random.Random) -> list[Argv]:

@@ -1,4 +1,4 @@
-"""Real processes: memory follows the data, and snapshots survive a lack of memory or CPU."""
+"""Real processes: memory follows the data, and saving does not depend on a child process."""
 
 import os
 import signal
@@ -21,14 +21,18 @@ def client_of(server: ServerProcess) -> redis.Redis:
     return redis.Redis(port=server.port, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
 
-def signal_snapshot_process(server: ServerProcess, number: int) -> None:
-    def is_signalled() -> bool:
-        found = [each for each in usages(server.process.pid) if each.role == SNAPSHOT_PROCESS]
-        for each in found:
-            os.kill(each.pid, number)
+def signal_snapshot_process(server: ServerProcess, number: int) -> int:
+    found: list[int] = []
+
+    def is_running() -> bool:
+        found.extend(
+            each.pid for each in usages(server.process.pid) if each.role == SNAPSHOT_PROCESS
+        )
         return bool(found)
 
-    wait_until(is_signalled)
+    wait_until(is_running)
+    os.kill(found[0], number)
+    return found[0]
 
 
 def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
@@ -56,35 +60,19 @@ def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
         assert max(peaks) < 100
 
 
-def test_the_server_writes_snapshots_itself_once_their_process_is_killed(tmp_path: Path) -> None:
-    with ServerProcess(tmp_path / "data") as server, client_of(server) as client:
+def test_saves_and_transfers_survive_an_export_that_hangs_and_is_killed(tmp_path: Path) -> None:
+    with LocalReplicated(tmp_path) as cluster, client_of(leader := cluster.leader()) as client:
+        follower = cluster.followers()[0]
+        follower.kill()
         client.mset({f"key:{number}": VALUE for number in range(20)})
-        client.bgsave()
-        signal_snapshot_process(server, signal.SIGKILL)
-        wait_until(lambda: client.info("persistence")["rdb_last_bgsave_status"] == "err")
-        assert "most likely for lack of memory" in server.log.read_text()
-        assert client.info()["alarms"] == 1
-
-        client.bgsave()
-        for number in range(20):  # these run before, during or after the snapshot
-            assert client.eval("return redis.call('INCR', 'counter')", 0) == number + 1
-        wait_until(lambda: client.info("persistence")["rdb_last_bgsave_status"] == "ok")
-        assert "the server wrote it itself" in server.log.read_text()
-        assert client.info()["alarms"] == 1
-
-        client.delete(*[f"key:{number}" for number in range(1, 20)])
         assert client.save()
-        assert client.info()["alarms"] == 0
-        server.kill()
-        server.start()
-        assert client.mget("counter", "key:0", "key:1") == [b"20", VALUE, None]
-
-
-def test_save_replaces_an_automatic_snapshot_that_gets_no_cpu(tmp_path: Path) -> None:
-    with ServerProcess(tmp_path / "data") as server, client_of(server) as client:
-        client.mset({f"key:{number}": VALUE for number in range(20)})
-        client.config_set("snapshot-log-bytes", "8mb")
-        signal_snapshot_process(server, signal.SIGSTOP)
-        assert client.save()
-        assert "gets no CPU" in server.log.read_text()
-        assert client.info()["alarms"] == 0
+        follower.launch()
+        export = signal_snapshot_process(leader, signal.SIGSTOP)
+        try:
+            client.set("key:0", "new")
+            assert client.save()
+        finally:
+            os.kill(export, signal.SIGKILL)
+        wait_until(lambda: "snapshot of partition 0 failed" in leader.log_text())
+        wait_until(lambda: client.wait(2, 100) == 2)
+        assert follower.call("MGET", "key:0", "key:1") == [b"new", VALUE]
