@@ -306,7 +306,7 @@ def test_dropped_memory_is_freed_in_slices() -> None:
     slices = 1
     while keyspace.free_some(1_000):
         slices += 1
-    assert 50 < slices < 200
+    assert 35 <= slices < 200  # for 35,000 keys and elements
     assert not keyspace.free_some(1)
 
 

@@ -7,7 +7,6 @@ from respkv.keyspace.iteration import scan_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.keyspace.boxes import Box
-from tests.keyspace.test_key_index import record_count
 
 KEYS = [b"key%d" % number for number in range(12)]
 DATABASES = 3
@@ -62,10 +61,10 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
     for database in keyspace.databases:
-        assert database.size() == record_count(database.key_index)
-        assert set(database.copy_keys()) == set(database.value_table)
+        assert database.size() == len(database.cache.by_position)
+        assert set(database.copy_keys()) == set(database.cache.by_key)
         assert all(
-            database.key_index.position(key) == at for at, key in enumerate(database.copy_keys())
+            database.cache.position_of(key) == at for at, key in enumerate(database.copy_keys())
         )
         deadlines = database.deadlines
         expiring = [at for at in range(database.size()) if deadlines.at(at) >= 0]

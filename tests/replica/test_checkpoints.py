@@ -52,7 +52,7 @@ def test_replicas_with_more_data_compare_digests_less_often_than_they_save():
             for node, start in zip(cluster.nodes, seen, strict=True)
         ]
         assert set.intersection(*digests)
-        assert max(map(len, digests)) <= 4 < 20 <= int(leader.info()["rdb_saves"])
+        assert max(map(len, digests)) <= 4 < 16 <= int(leader.info()["rdb_saves"])
 
 
 def test_an_idle_node_frees_the_files_of_deleted_data():

@@ -133,11 +133,11 @@ def test_a_follower_that_missed_an_acl_change_cannot_bypass_it() -> None:
     assert not node.replica.keyspace.contains(b"key")
 
 
-def test_the_snapshot_process_knows_every_command_that_acl_rules_may_name() -> None:
+def test_a_restore_knows_every_command_that_acl_rules_may_name() -> None:
     """A user with an unknown rule would have no permissions there, and lose its writes."""
     names = "import {}; from respkv.acl.selector import all_names; print(sorted(all_names()))"
-    child, server = (
-        subprocess.check_output([sys.executable, "-c", names.format(f"respkv.node.{module}")])
-        for module in ("snapshot_child", "serve")
+    tool, server = (
+        subprocess.check_output([sys.executable, "-c", names.format(f"respkv.{module}")])
+        for module in ("backup.history.cut", "node.serve")
     )
-    assert child == server
+    assert tool == server

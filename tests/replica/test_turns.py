@@ -43,11 +43,9 @@ class RecordingVoter(OneVoter):
         self.turns()
 
 
-def partition_of(node: RecordingVoter, disk: FaultyDisk, number: int) -> Replica:
+def partition_of(node: RecordingVoter, number: int) -> Replica:
     replica = finish(
-        recovering_replica(
-            disk, "data", node.wal, node.log_writer, node, node, number, 1, [1], databases=1
-        )
+        recovering_replica(node.wal, node.log_writer, node, node, number, 1, [1], databases=1)
     )
     replica.raft.campaign()
     node.log_writer.touch(replica)
@@ -63,7 +61,7 @@ def write(replica: Replica, client: RecordingClient) -> None:
 def test_all_partitions_share_one_sync_and_no_reply_precedes_it() -> None:
     disk = FaultyDisk(SeededRng(1))
     node = RecordingVoter(disk)
-    replicas = [node.replica, *[partition_of(node, disk, n) for n in range(1, PARTITIONS)]]
+    replicas = [node.replica, *[partition_of(node, n) for n in range(1, PARTITIONS)]]
     node.events.clear()
     node.syncs = []
     clients = [RecordingClient() for _ in replicas]

@@ -33,7 +33,7 @@ from respkv.storage.checkpoint import Checkpoint
 from respkv.storage.records import size_at
 from respkv.storage.table import Table, key_in, payload_in
 
-CACHED_KEY_BYTES: Final = 360  # the objects of a cached key, and its entries in two dicts
+CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two dicts
 UNLIMITED: Final = 1 << 60
 CLEAN: Final = 0
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes

@@ -21,6 +21,10 @@ ALWAYS_DIGESTED_BYTES: Final = 1 << 20  # of data; such a digest takes milliseco
 COMMIT_WAIT_MS: Final = 5_000  # for a speculatively executed batch
 DELETION_WAIT_MS: Final = 5_000  # for followers to take a mass deletion
 FOLLOWER_WAIT_MS: Final = 1_000  # of a checkpoint that someone waits for
+# In place of an index, a leader first announces this. All replicas then begin no routine checkpoint
+# for a while, since those are due at the same time, and a busy follower would miss the index.
+DIGEST_SOON: Final = -1
+DIGEST_NOTICE_MS: Final = 1_000
 
 
 class Checkpointer:
@@ -42,6 +46,7 @@ class Checkpointer:
         self._requests: list[Callable[[bool], None]] = []  # for the next checkpoint
         self._served: list[Callable[[bool], None]] = []  # by the running one
         self._requested_ms = 0
+        self._held_until_ms = 0  # see `DIGEST_SOON`
         self._is_urgent = False
         self._is_rewriting = False
         self._peak_bytes = 0  # of the data, since the last mass deletion
@@ -55,15 +60,24 @@ class Checkpointer:
 
     def request_digest(self) -> None:
         """As the leader, have the replicas compare their digests soon."""
-        self._wants_digest = self._replica.leads and not self._replica.is_sole_voter
+        replica = self._replica
+        if replica.leads and not replica.is_sole_voter and not self._wants_digest:
+            self._wants_digest = True
+            if not self._is_small():
+                self._held_until_ms = replica.runtime.monotonic_ms() + DIGEST_NOTICE_MS
+                self._storage.on_digest_begun(replica.partition, DIGEST_SOON)
 
     def is_due(self, is_log_long: bool) -> bool:
         """Return whether the node should call `save`."""
         has_reason = self.is_wanted or (
             (is_log_long or self.frees_space or self.must_rewrite or self._wants_digest)
+            and self._replica.runtime.monotonic_ms() >= self._held_until_ms
             and not self.job.is_running
         )
         return has_reason and self._is_useful() and self._is_possible()
+
+    def _is_small(self) -> bool:
+        return self._replica.keyspace.used_bytes() <= ALWAYS_DIGESTED_BYTES
 
     def _is_useful(self) -> bool:
         """Return whether a checkpoint would shorten the log or the next start, or free files."""
@@ -101,6 +115,8 @@ class Checkpointer:
 
     def follow(self, index: int) -> None:
         """Take a digest at the same entry as the leader, unless it is too late for that."""
+        held_ms = 3 * DIGEST_NOTICE_MS if index == DIGEST_SOON else 0
+        self._held_until_ms = self._replica.runtime.monotonic_ms() + held_ms
         self._leader_index = index
         self._begin_if_due()
 
@@ -147,7 +163,7 @@ class Checkpointer:
         replica, keyspace = self._replica, self._replica.keyspace
         name = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
         state = SnapshotName(name)
-        is_cheap = self.keeps_snapshots or keyspace.used_bytes() <= ALWAYS_DIGESTED_BYTES
+        is_cheap = self.keeps_snapshots or self._is_small()
         takes_digest = follows or is_cheap or (self._wants_digest and replica.leads)
         self._served, self._requests = self._requests, []
         self.is_wanted = self.frees_space = self._wants_digest = False

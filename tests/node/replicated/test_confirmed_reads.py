@@ -1,7 +1,6 @@
 """A read that needs no ReadIndex round of its own still sees every acknowledged write."""
 
 from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.replica.snapshots import live
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 
@@ -15,10 +14,12 @@ def test_a_read_waits_while_a_rebuilt_replica_replays_the_clients_write(
     client = follower.raw_client()
     client.send_bytes(b"WATCH key\r\nSET key new\r\nWAIT 9 500\r\nGET key\r\n")
     assert client.replies(2) == [b"OK", b"OK"]  # WATCH has taken a round
-    replica.lost_state = replica.wants_pause = True  # the pause stands for a long replay
-    replica.state_rebuilt(load_state(snapshot[0]), *snapshot[1:])
+    replica.lost_state = replica.awaits_record = True  # the pause stands for a long replay
+    replica.state_rebuilt(
+        load_state(snapshot[0], replica.keyspace.backing.another()), *snapshot[1:]
+    )
     group.advance(0.6)
-    replica.wants_pause = False
+    replica.awaits_record = False
     replica.log_writer.touch(replica)
     assert client.replies(2)[1] == b"new"
 
@@ -28,9 +29,9 @@ def test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged() -> No
         leader, reader = group.leader(), group.leader().raw_client()
         replica = leader.machine.node.replica
         assert leader.call("GET", "key") is None  # obtains the lease
-        replica.wants_pause = True  # as while the server writes a snapshot itself
+        replica.awaits_record = True  # it applies nothing, as while it waits for the disk
         assert group.followers()[0].call("SET", "key", "new") == b"OK"
         reader.send("GET", "key")
         group.advance(0.1)
-        live.resume(replica, replica.log_writer)
+        replica.snapshot_recorded()
         assert reader.reply() == b"new"
