@@ -238,6 +238,18 @@ class Database:
         """Return how many keys are noted as holding a small unpacked value."""
         return len(self.unpacked_earlier) + len(self.unpacked_lately)
 
+    def cached_keys(self) -> int:
+        """Return the number of keys whose values are in memory."""
+        return len(self.cache.by_key)
+
+    def pinned_bytes(self) -> int:
+        """Return the memory of the values that the cache never evicts."""
+        return self.cache.pinned_bytes
+
+    def index_bytes(self) -> int:
+        """Return the memory of the index, the deadlines and the LRU/LFU data."""
+        return self.cache.table.memory_bytes() + self.accesses.words.memory_bytes()
+
     def used_bytes(self) -> int:
         """Return the memory that the keys and values would take without a limit on the cache."""
         return self.cache.data_bytes() + KEY_BYTES * self.size()

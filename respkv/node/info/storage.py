@@ -8,18 +8,16 @@ def storage_fields(node: Node) -> dict[str, object]:
     budget, volume = node.runtime.storage.budget, node.runtime.storage.volume
     replicas, managers = node.replicas(), node.snapshot_managers()
     databases = [database for replica in replicas for database in replica.keyspace.databases]
-    caches = [database.cache for database in databases]
-    access_bytes = sum([database.accesses.words.memory_bytes() for database in databases])
     lookups = budget.hits + budget.misses
     return {
         "cache_bytes": budget.used_bytes,
         "cache_limit_bytes": node.config["cache-memory"],
-        "cache_pinned_bytes": sum([cache.pinned_bytes for cache in caches]),
-        "cache_keys": sum([len(cache.by_key) for cache in caches]),
+        "cache_pinned_bytes": sum([database.pinned_bytes() for database in databases]),
+        "cache_keys": sum([database.cached_keys() for database in databases]),
         "cache_hits": budget.hits,
         "cache_misses": budget.misses,
         "cache_hit_rate": f"{budget.hits / lookups if lookups else 1:.4f}",
-        "index_bytes": sum([cache.table.memory_bytes() for cache in caches]) + access_bytes,
+        "index_bytes": sum([database.index_bytes() for database in databases]),
         "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),
         "disk_total_bytes": sum([replica.store.disk_bytes() for replica in replicas]),
         "disk_written_bytes": volume.written_bytes,
