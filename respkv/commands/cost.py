@@ -35,6 +35,7 @@ from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Group
 from respkv.keyspace.types.values import Container, Value
 from respkv.keyspace.types.zset import ZSet
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 SizeOf = Callable[[bytes], int]  # key -> estimated size of its value, in bytes
@@ -131,7 +132,7 @@ def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv)
         if command.flags & EXPANDS:
             cost, _ = estimate_cost(command, argv, lambda key: _value_cost(database.get(key)))
             return max(cost // ITEM_BYTES, len(argv))
-    except CommandError:
+    except (CommandError, RecordDamaged):
         pass  # the command itself will report the error
     return len(argv)
 

@@ -15,6 +15,7 @@ memory that the data leaves, but keeps a minimum above the limit: a cache is alw
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from operator import itemgetter
 from typing import Final
 
@@ -32,6 +33,7 @@ from respkv.keyspace.packing import pack_some
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
 from respkv.replica.core.base import internal_command
 from respkv.replica.replica import Replica
+from respkv.storage.damage import RecordDamaged
 
 EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a few milliseconds
 EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
@@ -129,7 +131,8 @@ class MemoryGuard:
         ]
         excess_max = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
         self._refuse(not shrinking or excess > excess_max)
-        self._evict(shrinking, excess)
+        with suppress(RecordDamaged):  # its replica steps down
+            self._evict(shrinking, excess)
 
     def _trim_feeds(self, excess: int) -> int:
         """Trim the default change feeds led here; return the bytes of all default feeds."""

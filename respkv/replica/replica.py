@@ -372,6 +372,8 @@ class Replica(WritePath):
 
     def _advance_log_clock(self) -> None:
         raft = self.raft
+        if self.damage is not None:
+            return  # the keyspace may lack the clock's offset
         if self.leading_term:
             last_index = raft.last_index
             self.log_clock.lead(self.keyspace, self.applied_index)
@@ -421,6 +423,7 @@ class Replica(WritePath):
             return self._forwarder is not None and self._forwarder.forward(self, batch)
         if (
             self.leading_term != self.raft.term
+            or self.lost_state
             or self.proposals.has_older_term
             or self.is_script_running()
         ):
@@ -617,10 +620,12 @@ class Replica(WritePath):
         if entry.term > self.applied_term:
             self._requeue_lost(entry.term)
         batch = self._pop_own_batch(entry)
+        self._executor.items_begun = 0
         try:
             return self._apply_with(entry, runs, batch)
         except RecordDamaged:
             if batch is not None and batch not in self.proposals.sealed:
+                del batch.items[: max(self._executor.items_begun - 1, 0)]  # those are answered
                 batch.abandon()
                 self.proposals.mark_done(batch)
             raise

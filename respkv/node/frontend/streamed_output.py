@@ -1,7 +1,9 @@
 """The streamed replies of one connection: which one is being sent, and its next slice."""
 
+from respkv.errors import DataDamaged
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import error_reply
+from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 from respkv.wire.streamed_reply import Encoded, StreamedReply
 
@@ -58,7 +60,9 @@ class StreamedOutput:
                 part = reply.next_part()
                 self.probe = reply.pop_probe()
             except Exception as error:
-                answer = error_reply(error, [])
+                answer = error_reply(
+                    DataDamaged() if isinstance(error, RecordDamaged) else error, []
+                )
                 node.stats.count_error(answer)
                 reply.end_with(answer)
                 part = b""

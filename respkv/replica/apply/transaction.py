@@ -7,7 +7,13 @@ from typing import Any, Final
 
 from respkv.commands.generic.once import bounded, kept, remember, revived
 from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
-from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, ScriptTooSlow
+from respkv.errors import (
+    CommandError,
+    DataDamaged,
+    InvariantViolation,
+    LogTimeBehind,
+    ScriptTooSlow,
+)
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
@@ -16,6 +22,7 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, Principal
 from respkv.scripts.queued import CachingScript
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
@@ -59,6 +66,10 @@ def execute(
     """Run one handler and convert its exception to an error reply, as `error_reply` does."""
     try:
         return handler(subject, argv)
+    except RecordDamaged:
+        if isinstance(subject, Keyspace):
+            raise
+        return DataDamaged()  # no other replica runs a command of the connection
     except Exception as error:
         reply = error_reply(error, argv)
         if isinstance(subject, Keyspace):

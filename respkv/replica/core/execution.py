@@ -33,6 +33,7 @@ from respkv.replica.core.writes import ENTRY_BYTES_MAX
 from respkv.replica.protocol.forward import BEGUN, ENDED, Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply
 
 SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a sole voter
@@ -50,6 +51,7 @@ class Executor:
     def __init__(self, runtime: Runtime, blocked: BlockedClients) -> None:
         self.libraries_before_run = Libraries()  # the committed ones, while the keyspace is ahead
         self.settings_before_run = Settings()  # likewise
+        self.items_begun = 0  # by `run_items`
         self._runtime = runtime
         self._blocked = blocked
         self._running_since_ms = 0  # when the current script of the speculative run began
@@ -61,6 +63,7 @@ class Executor:
         ready = keyspace.blocked.ready
         keyspace.context.publish = self._runtime.notifier.publish
         for client, handler, argvs, db, kind, principal in items:
+            self.items_begun += 1
             if kind == LOCAL:
                 if client is not None:
                     for argv in argvs:
@@ -138,7 +141,7 @@ class Executor:
 
     def _resume_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
         self._resumed_ms = self._runtime.monotonic_ms()
-        if run.run.resume():
+        if _has_ended(run):
             return self._log_run(replica, run)
         self._runtime.run_steps(self._run_incrementally(replica, run))
         return False
@@ -151,7 +154,7 @@ class Executor:
                 return
             self._resumed_ms = self._runtime.monotonic_ms()
             scripts_begun = run.run.scripts_begun
-            if run.run.resume():
+            if _has_ended(run):
                 self._log_run(replica, run)
                 replica.log_writer.touch(replica)
                 return
@@ -168,6 +171,11 @@ class Executor:
             replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
+        if replica.lost_state:  # to damage: the run is discarded with the keyspace
+            replica.speculative_run, batch.state = None, QUEUED
+            if batch.origin is not None:
+                answer_forward(replica, batch.origin, ENDED)
+            return False
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         if origin is not None:
@@ -325,3 +333,11 @@ class Executor:
             done += 1
         del items[:done]
         return outcomes
+
+
+def _has_ended(run: SpeculativeRun) -> bool:
+    """Resume a run for one time slice."""
+    try:
+        return run.run.resume()
+    except RecordDamaged:
+        return True

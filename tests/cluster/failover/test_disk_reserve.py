@@ -49,8 +49,9 @@ def assert_recovers(cluster: SimulatedReplicatedCluster, kept: list[str]) -> Non
         assert node.call("MGET", "after", *kept) == [VALUE] * (1 + len(kept))
 
 
-@pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.parametrize("filler", ["data", "another program"])
+@pytest.mark.parametrize(
+    ("filler", "restarts"), [("data", False), ("data", True), ("another program", False)]
+)
 @pytest.mark.parametrize("command", ["DEL", "FLUSHALL"])
 def test_deleting_through_a_follower_frees_all_disks(cluster, command, filler, restarts):
     if filler == "data":

@@ -67,20 +67,25 @@ def test_connections_cannot_use_the_descriptors_that_the_log_needs(
         assert server.ask(b"PING") == b"+PONG\r\n"
 
 
-def test_the_server_survives_when_the_snapshot_process_cannot_start(tmp_path: Path) -> None:
-    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
-        assert client.set("key", "kept")
-        pid = server.process.pid
-        wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_TARGET)
-        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-        few = len(os.listdir(f"/proc/{pid}/fd")) + 3  # enough for the log, and not for two pipes
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, (few, limits[1]))
-        with pytest.raises(redis.ResponseError, match="could not be written"):
-            client.save()
-        assert "Too many open files" in server.log.read_text()
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
-        assert client.save()
-        assert client.get("key") == b"kept"
+def test_a_lack_of_descriptors_is_not_taken_for_damage(tmp_path: Path) -> None:
+    values = {f"k{number}": os.urandom(50_000) for number in range(250)}  # three record files
+    with ServerProcess(tmp_path / "data") as server:
+        with redis.Redis(port=server.port) as client:
+            assert client.mset(values)
+            assert client.save()
+        server.stop()
+        server.start()
+        with redis.Redis(port=server.port) as client:
+            wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_TARGET)
+            assert client.get("k0") == values["k0"]
+            pid = server.process.pid
+            used = set(map(int, os.listdir(f"/proc/{pid}/fd")))
+            limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+            one_free = min(set(range(len(used) + 1)) - used) + 1
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (one_free, limits[1]))
+            assert client.mget(values) == list(values.values())
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+            assert client.info("persistence")["respkv_damage_found"] == 0
 
 
 def test_a_low_soft_limit_is_raised(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from respkv.consensus.messages import TIMEOUT_NOW, Message
 from respkv.replica.maxmemory import NO_EVICTION
 from respkv.replica.replica import Replica
 from respkv.simulation.world import MILLISECOND, SECOND
+from tests.simulation.model.bit_flips import keep_flipping
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.wrong_clocks import skew_one_clock
 
@@ -52,6 +53,7 @@ class Faults:
         self.amnesia_tests = 0  # power losses of a node that has just voted
         self.skew_ms = 5000
         self.with_wrong_clock = False
+        self.with_bit_flips = False
         self.drift_per_mille = 30
         self.sync_us = (50, 2000)
         self.quick_syncs = 200  # per mille
@@ -99,6 +101,11 @@ class Faults:
         if self.with_wrong_clock:
             skew_one_clock(self.cluster)
         world.after(3 * SECOND, self._next)
+        # A damaged replica cannot vouch for a poison entry, or stand in for a lost disk.
+        if self.with_bit_flips and not (
+            self.with_poison_entries or self.wipes or self.destructions
+        ):
+            keep_flipping(self.cluster.nodes[1])
         if self.stalls:
             world.after(3 * SECOND, self._stall_a_leader)
         if self.wipes:
@@ -469,7 +476,8 @@ def _disks(faults: Faults) -> None:
 
 
 def _weather(faults: Faults) -> None:
-    """A network that loses, duplicates and reorders many messages."""
+    """A network that loses, duplicates and reorders many messages, and a disk that flips bits."""
+    faults.with_bit_flips = True
     faults.losses = faults.duplications = faults.straggles = 150
     faults.cuts = 120
     faults.splits = 500

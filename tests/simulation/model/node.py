@@ -70,6 +70,7 @@ class SimulatedNode(Machine):
         # afterwards, unless an operator has readmitted it.
         self.lost_disk: FaultyDisk | None = None
         self.readmitted = False
+        self.has_bit_flips = False
         self.given_up: list[FaultyDisk] = []  # disks of voters that were removed as lost
         self.has_joined = False  # at any time in this run
         self.power_losses = 700  # per mille: of crashes at a disk operation
@@ -164,6 +165,7 @@ class SimulatedNode(Machine):
                 self.world.count("elections", replica.raft.elections_started)
                 self.world.count("reads in a lease", replica.lease_reads)
                 self.world.count("truncations", replica.raft.truncations)
+            self.world.count("damage repaired", self.storage.damage_repairs)
             for manager in self.snapshot_managers.values():
                 self.world.count("snapshots installed", manager.installed)
             self.world.count("evicted values read", self.storage.budget.misses)
@@ -256,7 +258,8 @@ class SimulatedNode(Machine):
     def _check_digest(self, partition: int, index: int, digest: str) -> None:
         """Compare the digest of a checkpoint's files with the state of the other replicas."""
         self.world.count("snapshots built")
-        check_durable(self, partition, index)
+        if not self.has_bit_flips:
+            check_durable(self, partition, index)
         self.simulation.invariants.state_seen(self, partition, index, bytes.fromhex(digest))
         self.member.consistency_check.durable(partition, index, digest)
 

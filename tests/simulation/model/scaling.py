@@ -38,7 +38,7 @@ class ScalingCluster(Cluster):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, SPARES)
-        self.faults.wipes = False
+        self.faults.wipes = self.faults.with_bit_flips = False
         self.faults.destructions = 0
         self.world.after(FIRST_REQUEST, self._send_admin_request)
 

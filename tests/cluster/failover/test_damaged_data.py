@@ -1,0 +1,228 @@
+"""Damaged data files: nothing wrong is served, and the replica is repaired without an operator."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from respkv.cluster.topology import METADATA
+from respkv.simulation.host import DIRECTORY
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+
+DATA = {b"key:%d" % number: b"<value %d>" % number for number in range(40)}
+KEY, VALUE = b"key:7", DATA[b"key:7"]
+
+
+def set_cache(cluster: SimulatedCluster, size: int) -> None:
+    for node in cluster.nodes:
+        node.machine.cache_bytes = size
+    cluster.advance(0.3)
+
+
+def save(cluster: SimulatedCluster) -> None:
+    cluster.advance(0.3)
+    for node in cluster.running():
+        assert node.call("SAVE") == b"OK"
+    cluster.advance(1)
+
+
+@pytest.fixture
+def cluster() -> Iterator[SimulatedReplicatedCluster]:
+    with SimulatedReplicatedCluster() as nodes:
+        set_cache(nodes, 0)
+        nodes.clients[0].mset(DATA)
+        save(nodes)
+        nodes._wait(lambda: all(count(node, "scrub_passes") for node in nodes.nodes))
+        yield nodes
+
+
+def count(node: SimulatedNode, name: str) -> int:
+    return int(node.info("persistence")[f"respkv_{name}"])
+
+
+def paths(node: SimulatedNode, prefix: str) -> list[str]:
+    names = node.machine.disk.names(DIRECTORY)
+    return [f"{DIRECTORY}/{name}" for name in names if name.startswith(prefix)]
+
+
+def flip(node: SimulatedNode, text: bytes = VALUE, prefix: str = "records-") -> str:
+    """Flip a bit wherever the node's files have a text, and return one of those files."""
+    found = []
+    for path in paths(node, prefix):
+        offset = node.machine.disk.read_disk(path).rfind(text)
+        if offset >= 0:
+            node.machine.disk.flip_bit(path, 8 * offset)
+            found.append(path)
+    return found[0]
+
+
+def assert_repaired(cluster: SimulatedCluster, node: SimulatedNode, data: dict = DATA) -> None:
+    """Check the node's own copy of the data, also after a restart."""
+    cluster._wait(lambda: node.machine.booted and count(node, "damage_repairs"))
+    assert node.call("MGET", *data) == list(data.values())
+    cluster.advance(2)
+    assert node.info()["alarms"] == "0"
+    node.kill()
+    cluster.start(node)
+    assert node.call("MGET", *data) == list(data.values())
+    assert count(node, "damage_found") == 0
+
+
+def node_in(cluster: SimulatedReplicatedCluster, role: str) -> SimulatedNode:
+    return cluster.leader() if role == "leader" else cluster.followers()[0]
+
+
+both_roles = pytest.mark.parametrize("role", ["leader", "follower"])
+
+
+@both_roles
+@pytest.mark.parametrize(
+    "argv",
+    [
+        ("GET", KEY),
+        ("KEYS", "*"),
+        ("DEBUG", "DIGEST"),
+        ("EVAL_RO", "redis.pcall('GET', KEYS[1]) return 1", "1", KEY),
+    ],
+    ids=lambda argv: argv[0],
+)
+def test_a_read_gets_an_error_or_the_right_reply(cluster, role, argv):
+    node = node_in(cluster, role)
+    right = node.call(*argv)
+    cluster.advance(0.3)
+    path = flip(node)
+    reply = node.call(*argv)
+    assert str(reply) == str(right) or str(reply).startswith("TRYAGAIN")
+    assert_repaired(cluster, node)
+    assert f"{path} is damaged" in node.log_text()
+
+
+@both_roles
+def test_a_half_applied_transaction_has_an_unknown_outcome_and_applies_once(cluster, role):
+    node = node_in(cluster, role)
+    flip(node)
+    replies = node.pipeline("MULTI", "INCR before", ("SET", KEY, "new"), "INCR after", "EXEC")
+    assert replies[-1] == "closed"
+    assert_repaired(cluster, node, {**DATA, KEY: b"new", b"before": b"1", b"after": b"1"})
+
+
+@both_roles
+def test_a_script_cannot_catch_the_damage_and_runs_on_the_next_leader(cluster, role):
+    leader, node = cluster.leader(), node_in(cluster, role)
+    flip(leader)
+    script = "redis.call('INCR', 'runs') return {redis.pcall('GET', 'key:7')}"
+    assert node.call("EVAL", script, "0") == [VALUE]
+    assert_repaired(cluster, leader, {**DATA, b"runs": b"1"})
+
+
+def test_expiry_of_a_damaged_key(cluster):
+    leader = cluster.leader()
+    leader.call("SET", "brief", "<brief>", "EX", "5")
+    save(cluster)
+    flip(leader, b"<brief>")
+    assert_repaired(cluster, leader)
+
+
+@pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
+@pytest.mark.parametrize(
+    ("prefix", "fault"),
+    [
+        ("records-0-", "flipped"),
+        ("records-0-", "truncated"),
+        ("records-0-", "deleted"),
+        ("index-0-", "flipped"),
+        ("checkpoint-0-", "deleted"),
+        (f"checkpoint-{METADATA}-", "flipped"),
+    ],
+)
+def test_damage_that_no_client_touches_is_repaired(cluster, prefix, fault, is_running):
+    node = cluster.leader()
+    if not is_running:
+        node.kill()
+    disk = node.machine.disk
+    for path in paths(node, prefix):
+        middle = disk.open(path).size() // 2
+        if fault == "flipped":
+            disk.flip_bit(path, 8 * middle)
+        elif fault == "truncated":
+            disk.cut(path, middle)
+        else:
+            disk.remove(path)
+    if not is_running:
+        node.launch()
+    assert_repaired(cluster, node)
+
+
+def test_no_entry_is_skipped_when_all_replicas_are_damaged(cluster):
+    leader = cluster.leader()
+    for node in cluster.nodes:
+        flip(node)
+    assert leader.call("SET", KEY, "new") == "closed"
+    for _ in range(3):
+        cluster.advance(12)
+        for node in cluster.nodes:
+            assert "records-0-" in node.info()["alarm_data_damaged"]
+            node.kill()
+            node.launch()
+    leader.kill()
+    flip(leader, b"=" + VALUE[1:])  # the operator restores one file
+    leader.launch()
+    for node in cluster.nodes:
+        if node is not leader:
+            assert_repaired(cluster, node, {**DATA, KEY: b"new"})
+
+
+def test_the_last_replica_keeps_serving_its_other_keys(cluster):
+    for node in cluster.nodes:
+        flip(node)
+    cluster._wait(lambda: all("alarm_data_damaged" in node.info() for node in cluster.nodes))
+    cluster.advance(15)
+    assert cluster.leader().call("GET", "key:8") == DATA[b"key:8"]
+
+
+def test_an_intact_replica_gets_the_log_of_the_damaged_ones(cluster):
+    leader, (other, intact) = cluster.leader(), cluster.followers()
+    intact.kill()
+    assert leader.call("SET", "late", "1") == b"OK"
+    for node in (other, leader):
+        flip(node)
+        assert str(node.call("GET", KEY)).startswith("TRYAGAIN")
+    intact.launch()
+    assert_repaired(cluster, leader, {**DATA, b"late": b"1"})
+
+
+def test_a_damaged_snapshot_file_is_exported_again(cluster):
+    leader, (first, second) = cluster.leader(), cluster.followers()
+    flip(first)
+    first.call("GET", KEY)
+    cluster._wait(lambda: count(first, "damage_repairs"))
+    flip(leader, prefix="snapshot-0-")
+    flip(second)
+    second.call("GET", KEY)
+    assert_repaired(cluster, second)
+    assert "snapshot from the leader is discarded" in second.log_text()
+
+
+def test_a_snapshot_file_of_the_same_state_replaces_a_damaged_checkpoint(cluster):
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    flip(follower)
+    follower.call("GET", KEY)  # makes the leader export its checkpoint
+    cluster._wait(lambda: count(follower, "damage_repairs"))
+    leader.kill()
+    for path in paths(leader, "index-0-"):
+        leader.machine.disk.remove(path)
+    leader.launch()
+    assert_repaired(cluster, leader)
+    assert "rebuilding it from its other files" in leader.log_text()
+
+
+def test_cluster_mode_redirects_to_an_intact_replica():
+    with SimulatedCluster("--cluster-partitions", "2") as cluster:
+        set_cache(cluster, 0)
+        cluster.at_leader(b"SET", KEY, VALUE)
+        save(cluster)
+        node = cluster.leader_of(KEY)
+        flip(node)
+        assert cluster.at_leader(b"GET", KEY) == VALUE
+        cluster._wait(lambda: count(node, "damage_repairs"))
+        cluster.wait_settled()
+        assert node.call("GET", KEY) == VALUE
