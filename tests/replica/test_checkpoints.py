@@ -18,7 +18,7 @@ def installed(node):
 def test_a_leader_keeps_its_log_for_a_follower_that_lags():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
         leader, (slow, other) = cluster.leader(), cluster.followers()
-        slow.hang_disk(1.1)
+        slow.hang_disk(2)
         write(cluster, leader, 50)
         assert other.machine.partitions[0].snapshot_index > 0
         assert leader.machine.partitions[0].snapshot_index == 0
@@ -60,7 +60,7 @@ def test_an_idle_node_frees_the_files_of_deleted_data():
         leader = cluster.leader()
         write(cluster, leader, 100, keys=100)
         assert leader.call("SAVE") == b"OK"
-        assert leader.call("FLUSHALL") == b"OK"
+        assert leader.call("DEL", *leader.call("KEYS", "*")) == 100
         cluster.advance(3)
         for node in cluster.nodes:
             assert not [name for name in node.machine.disk.names("data") if "records-0-" in name]

@@ -132,6 +132,4 @@ class UnblockWorkload:
                         for call in ended_early
                     ]
                 )
-                count(
-                    "blocked calls unblocked" if is_first else "blocked calls served before unblock"
-                )
+                count("blocked calls unblocked", is_first)
