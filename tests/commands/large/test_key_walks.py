@@ -6,15 +6,18 @@ from pathlib import Path
 import pytest
 
 from respkv.clock import SeededRng
+from respkv.entry import COMMANDS, Entry
 from respkv.errors import TryAgain
 from respkv.keyspace import key_walk
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.apply.replay import apply_entry
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, complete, finish
 from respkv.storage.volume import FileSet, Volume
+from respkv.wire.run import encode_command
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
@@ -103,6 +106,16 @@ def test_many_keys_that_are_not_cached(tmp_path: Path) -> None:
 
         client.call("CONFIG", "SET", "refuse-huge-commands", "yes")
         assert "EXECABORT" in str(client.pipeline("MULTI", "KEYS *", "DEL live", "EXEC")[-1])
+
+
+def test_a_long_entry_keeps_the_cache_within_its_limit() -> None:
+    writes = [[b"SET", b"%d" % number, b"value"] for number in range(500)]
+    for commands in writes, [[b"MULTI"], *writes, [b"EXEC"]]:
+        keyspace = stored_keyspace()
+        payload = b"".join(map(encode_command, commands))
+        apply_entry(keyspace, Entry(term=1, index=1, time_ms=1, kind=COMMANDS, payload=payload))
+        assert keyspace.size() >= len(writes)
+        assert keyspace.backing.budget.used_bytes < 2 * keyspace.backing.budget.limit_bytes
 
 
 def test_a_follower_populates_in_several_entries() -> None:
