@@ -21,20 +21,6 @@ def client_of(server: ServerProcess) -> redis.Redis:
     return redis.Redis(port=server.port, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
 
-def signal_snapshot_process(server: ServerProcess, number: int) -> int:
-    found: list[int] = []
-
-    def is_running() -> bool:
-        found.extend(
-            each.pid for each in usages(server.process.pid) if each.role == SNAPSHOT_PROCESS
-        )
-        return bool(found)
-
-    wait_until(is_running)
-    os.kill(found[0], number)
-    return found[0]
-
-
 def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
     with LocalReplicated(tmp_path) as cluster, client_of(cluster.leader()) as client:
         peaks = [0.0]
@@ -64,15 +50,26 @@ def test_saves_and_transfers_survive_an_export_that_hangs_and_is_killed(tmp_path
     with LocalReplicated(tmp_path) as cluster, client_of(leader := cluster.leader()) as client:
         follower = cluster.followers()[0]
         follower.kill()
-        client.mset({f"key:{number}": VALUE for number in range(20)})
-        assert client.save()
+        for number in range(20):
+            client.set(f"key:{number}", VALUE)
+        client.bgsave()
+        exports: list[int] = []
+
+        def is_exporting() -> bool:
+            """The export begins before the follower returns, unless that counts as silent by then."""
+            found = usages(leader.process.pid)
+            exports.extend(each.pid for each in found if each.role == SNAPSHOT_PROCESS)
+            return bool(exports)
+
+        wait_until(lambda: is_exporting() or not client.info()["rdb_bgsave_in_progress"])
         follower.launch()
-        export = signal_snapshot_process(leader, signal.SIGSTOP)
+        wait_until(is_exporting)
+        os.kill(exports[0], signal.SIGSTOP)
         try:
             client.set("key:0", "new")
             assert client.save()
         finally:
-            os.kill(export, signal.SIGKILL)
+            os.kill(exports[0], signal.SIGKILL)
         wait_until(lambda: "snapshot of partition 0 failed" in leader.log_text())
         wait_until(lambda: client.wait(2, 100) == 2)
         assert follower.call("MGET", "key:0", "key:1") == [b"new", VALUE]
