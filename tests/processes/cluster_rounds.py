@@ -97,6 +97,9 @@ class Rounds:
             known += sum(transaction.known for transaction in transactions)
         logged = [line for line in self._local_cluster.errors_logged() if line not in logged_before]
         errors = [*broken, *seen.unexpected[:5], *logged]
+        for node in self._local_cluster.nodes:  # its repair would hide a fault of the engine
+            if b"respkv_damage_found:0" not in node.call("INFO", "everything"):
+                errors.append(f"a data file is damaged:\n{node.log_text()[-2000:]}")
         return Round(
             number, fault.__name__, self._disk, seen.acknowledged, seen.unknown, seen.refused,
             len(broken), known, context.in_flight_at_kills, seen.longest_pause, errors,

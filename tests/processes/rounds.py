@@ -27,6 +27,7 @@ SNAPSHOT_EVERY = 2  # rounds
 SNAPSHOT_AWAITED_EVERY = 4  # rounds; the kill then waits for the snapshot to finish
 # Nearly every value is read from its record, and a checkpoint runs most of the time.
 STORAGE_OPTIONS = ("--cache-memory", "16kb", "--snapshot-log-bytes", "256kb")
+DAMAGE = "is damaged at byte"  # in the log; a repair would hide a fault of the storage engine
 OVERWRITTEN_BYTES = 20_000  # more than the cache holds, so each write leaves work for compaction
 
 
@@ -115,6 +116,7 @@ def run(
             server.start()
             recovery_seconds = time.monotonic() - killed
             verdict = asyncio.run(judge(server.port, outcomes))
+            assert DAMAGE not in server.log_text(), server.log_text()
             done.append(Round(number, acknowledged, unknown, snapshot, verdict, recovery_seconds))
             print(done[-1], flush=True)
             if verdict != Verdict():

@@ -213,9 +213,12 @@ def test_the_cache_keeps_its_budget_and_used_memory_counts_all_keys() -> None:
     assert len({pair.stored.keyspace.used_bytes() for pair in pairs}) == 1
 
 
-def test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint() -> None:
+@pytest.mark.parametrize("cache_bytes", [0, 1 << 20])
+def test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint(
+    cache_bytes: int,
+) -> None:
     for operation in count():
-        pair = Pair(operation, 1_500)
+        pair = Pair(operation, cache_bytes)
         stored = pair.stored
         pair.run("MSET a 1 b 2 c 3; RPUSH l x; SET t v EX 9; XADD x 1-1 f v")
         stored.save()

@@ -3,7 +3,7 @@
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
-from respkv.log.snapshot import CHECKPOINT_PREFIX, checkpoints, snapshots
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, checkpoints, snapshots
 from respkv.replica.apply.replay import apply_entry
 from respkv.simulation.host import DIRECTORY
 from respkv.simulation.machine import Machine
@@ -56,7 +56,7 @@ def misplaced_files(node: Machine) -> list[str]:
         for name in names
         if owner_of(name) is not None
         or name.startswith(CHECKPOINT_PREFIX)
-        or name.endswith((".old.new", ".export.new"))
+        or (name.startswith(SNAPSHOT_PREFIX) and name.endswith(".new"))
     }
     needed: set[str] = set()
     for partition, manager in node.snapshot_managers.items():
