@@ -71,6 +71,7 @@ class SimulatedNode(Machine):
         self.lost_disk: FaultyDisk | None = None
         self.readmitted = False
         self.has_bit_flips = False
+        self.has_dropped_state = False  # to make room for a snapshot; a restart then misses it
         self.given_up: list[FaultyDisk] = []  # disks of voters that were removed as lost
         self.has_joined = False  # at any time in this run
         self.power_losses = 700  # per mille: of crashes at a disk operation
@@ -200,6 +201,8 @@ class SimulatedNode(Machine):
             self.alive = False
             self.stopped = True
         else:
+            if self.storage.damage_found and not (self.has_bit_flips or self.has_dropped_state):
+                raise Violation(f"node {self.id} finds damage that no fault has caused")
             if self.booted:
                 self.simulation.invariants.check(self)
 

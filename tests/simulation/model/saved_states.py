@@ -33,10 +33,10 @@ class Replay:
 
 
 def check_durable(node: Machine, partition: int, index: int) -> None:
-    """Check that a power loss would keep all files of a written checkpoint, and count them."""
+    """Check that a power loss would keep all files of the written checkpoints, and count them."""
     volume, image = node.storage.volume, node.disk.durable_image()
     for state in checkpoints(node.disk, DIRECTORY, partition):
-        if state.index == index:
+        if state.index <= index:  # the log still begins after an earlier one
             manifest = read_manifest(volume, state.checkpoint)
             node.world.count("checkpoints with index deltas", len(manifest.indexes) > 1)
             node.world.count("checkpoints with attachments", bool(manifest.attachments))

@@ -138,6 +138,11 @@ class WatchedReplica(Replica):
             self._invariants.check_durable(self._host, self)
         return has_work
 
+    def drop_keyspace(self) -> None:
+        """Note that the node deletes files on purpose."""
+        self._host.has_dropped_state = True
+        super().drop_keyspace()
+
     # --- speculative execution ---------------------------------------------------------------
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
