@@ -140,6 +140,7 @@ def run(
 ) -> list[Round]:
     """Run one round per fault on a new cluster; stop after the first round with errors."""
     done: list[Round] = []
+    options = () if without_fdatasync else STORAGE_OPTIONS  # a checkpoint syncs too
     proxy = FaultProxy(3)
     program: tuple[str, ...] = ("tests.processes.injection.faulty_server",)
     if lossy:
@@ -148,7 +149,7 @@ def run(
         program += ("--without-fdatasync",)
     try:
         with LocalCluster(
-            directory, *STORAGE_OPTIONS, proxy=proxy, program=program, default_timeout=True
+            directory, *options, proxy=proxy, program=program, default_timeout=True
         ) as local_cluster:
             # The proxy cannot identify the senders of earlier connections, so force reconnects.
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in local_cluster.nodes]

@@ -104,9 +104,10 @@ def run(
         program = ("tests.processes.injection.faulty_server", "--lossy")
         if without_fdatasync:
             program += ("--without-fdatasync",)
+    options = () if without_fdatasync else STORAGE_OPTIONS  # a checkpoint syncs too
     outcomes = WriteOutcomes()
     done: list[Round] = []
-    with ServerProcess(directory / "data", *STORAGE_OPTIONS, program=program) as server:
+    with ServerProcess(directory / "data", *options, program=program) as server:
         for number in range(1, rounds + 1):
             before = len(outcomes.acknowledged)
             snapshot = asyncio.run(_load_then_kill(server, lossy, number, rng, outcomes))
