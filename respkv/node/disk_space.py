@@ -7,6 +7,7 @@ the disk counts as full once the *reserve* for them is all that is free.
 import logging
 from typing import Final
 
+from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.node import Node
 
 logger = logging.getLogger("respkv")
@@ -32,7 +33,7 @@ class DiskSpace:
         self._node = node
         self._segment_bytes = segment_bytes
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
-        self._released_for_bytes = 0  # the garbage for which a spare segment was last deleted
+        self._released_for_bytes = 0  # dead bytes for which a spare segment was last deleted
 
     def tick(self) -> None:
         """Measure the free space. Called once per heartbeat interval."""
@@ -73,21 +74,20 @@ class DiskSpace:
         return checkpoint + max(2 * max(sizes, default=0), least)
 
     def _dirty_bytes(self) -> int:
-        replicas = self._node.replicas()
-        return sum([db.cache.dirty_bytes() for each in replicas for db in each.keyspace.databases])
+        return sum([dirty_bytes(replica.keyspace) for replica in self._node.replicas()])
 
     def _release_spare(self) -> None:
         """Something else has taken the reserve: use a spare segment's space, if that frees more."""
         wal, segment = self._node.runtime.wal, self._segment_bytes
-        garbage = max(wal.bytes_held() - segment, 0) + sum(
-            [manager.reclaimer.garbage_bytes() for manager in self._node.snapshot_managers()]
+        dead = max(wal.bytes_held() - segment, 0) + sum(
+            [manager.reclaimer.dead_bytes() for manager in self._node.snapshot_managers()]
         )
         if (
-            garbage > self._released_for_bytes + segment // 4
+            dead > self._released_for_bytes + segment // 4
             and wal.preallocated_bytes() > segment + 2 * segment // FREEING_SHARE
             and self._dirty_bytes() < segment
         ):
-            self._released_for_bytes = garbage
+            self._released_for_bytes = dead
             wal.handle_overwrite_enospc()
 
     def update_refusal(self) -> None:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint
+from respkv.keyspace.snapshots.unsaved import rewrite_files
 from respkv.log.snapshot import SnapshotName, snapshot_name
 from respkv.log.spares import is_disk_full
 from respkv.replica.replica import Replica
@@ -169,9 +170,7 @@ class Checkpointer:
         self.is_wanted = self.frees_space = self._wants_digest = False
         self._is_rewriting, self.must_rewrite = self.must_rewrite, False
         if self._is_rewriting:
-            replica.store.use_files({}, replica.store.attachments)
-            for database in keyspace.databases:
-                database.cache.rewrite_attached()
+            rewrite_files(keyspace)
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, is_cheap),

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.keyspace.snapshots.unsaved import pinned_bytes
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
@@ -31,7 +32,7 @@ class Reclaimer:
         self._checkpointer = checkpointer
         self._ticks = replica.partition  # the partitions of a node take turns
         self._checked_index = -1
-        self._attempt = (0, 0, 0.0)  # of the last compaction: garbage, room and goal
+        self._attempt = (0, 0, 0.0)  # of the last compaction: dead bytes, room and goal
         self._checked_tables = replica.keyspace.tables()
         self._flushed_index = self._flushed_ms = 0  # when the last flush was noticed
 
@@ -55,12 +56,11 @@ class Reclaimer:
         if file_set.obsolete and not self.deletion.is_running:
             self.deletion.start(file_set.deleting(), lambda: True, lambda: None)
 
-    def garbage_bytes(self) -> int:
+    def dead_bytes(self) -> int:
         """Return the space that a compaction and a checkpoint could free, at most."""
         store, keyspace = self._replica.store, self._replica.keyspace
         live = sum([table.live_bytes for table in keyspace.tables()])
-        pinned = sum([database.cache.pinned_bytes for database in keyspace.databases])
-        detached = max(sum(store.attachments.values()) - pinned, 0)
+        detached = max(sum(store.attachments.values()) - pinned_bytes(keyspace), 0)
         return store.records.total_bytes - live + store.retired_bytes + detached
 
     def _compact(self) -> None:
@@ -77,7 +77,7 @@ class Reclaimer:
             return
         free = store.volume.fs.free_bytes(store.volume.directory)
         room = 0 if store.records.is_stalled else max(free // 2, 0)
-        attempt = self.garbage_bytes(), room, goal
+        attempt = self.dead_bytes(), room, goal
         if storage.is_low and attempt == self._attempt:
             return  # it would achieve nothing again
         self._attempt = attempt

@@ -3,7 +3,6 @@
 import logging
 import shlex
 from collections.abc import Callable
-from os.path import basename
 from typing import Final
 
 from respkv.log.damage import LogDamaged
@@ -93,7 +92,7 @@ class Repair:
     def preparing_rebuild(self, damage: LogDamaged) -> Work[bool]:
         """Return whether the saved state avoids the damage, if need be as its snapshot file."""
         saved, volume, state = self._saved, self._volume, self._saved.base
-        name = basename(damage.file)
+        name = damage.file.rpartition("/")[2]
         if not (saved.has_checkpoint(state) and self._is_in_checkpoint(name, damage.offset)):
             exists = not state.index or saved.has_checkpoint(state) or saved.has_snapshot(state)
             is_due = self._replica.runtime.monotonic_ms() >= self._rebuild_after_ms

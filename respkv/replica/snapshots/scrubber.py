@@ -3,6 +3,7 @@
 import logging
 from typing import Final
 
+from respkv.keyspace.snapshots.unsaved import rewrite_record
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import read_snapshot
 from respkv.replica.replica import Replica
@@ -125,8 +126,7 @@ class Scrubber:
                 try:
                     table.read(position)
                 except RecordDamaged as error:
-                    keyspace = self._replica.keyspace
-                    if keyspace.databases[keyspace.tables().index(table)].cache.rewrite(position):
+                    if rewrite_record(self._replica.keyspace, table, position):
                         self._rewrite(error.damage)
                     else:
                         self._lost = self._lost or error.damage
