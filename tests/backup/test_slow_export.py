@@ -28,7 +28,7 @@ def large(source):
 
 
 @contextmanager
-def export_paused(source):
+def export_paused(source, ending=signal.SIGCONT):
     pid = source.info("process_id")
 
     def children():
@@ -41,13 +41,14 @@ def export_paused(source):
     try:
         yield
     finally:
-        os.kill(child, signal.SIGCONT)
+        os.kill(child, ending)
 
 
-def test_the_tool_stores_the_log_while_it_waits(large, target, url):
+@pytest.mark.parametrize("ending", [signal.SIGCONT, signal.SIGKILL])
+def test_the_tool_stores_the_log_while_it_waits_and_survives_a_failure(large, target, url, ending):
     with ThreadPoolExecutor(1) as thread:
         created = thread.submit(create, url, large, "--timeout", "1")
-        with export_paused(large):
+        with export_paused(large, ending):
             large.run(("SET", "first", bytes(100_000)))
             large.call("SAVE")
             wait_until(lambda: large.info("respkv_backup_kept_bytes") == "0")

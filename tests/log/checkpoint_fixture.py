@@ -53,6 +53,9 @@ class SavingVoter(OneVoter):
     def run_blocking(self, call, then):
         self._work.append(lambda: then(failure_of(call)))
 
+    def prefetch(self, probe, then):
+        self._work.append(then)
+
     def turns(self):
         super().turns()
         while self._work:

@@ -5,9 +5,11 @@ import pytest
 from respkv.entry import Entry
 from respkv.log.entry_block import unpack_block
 from respkv.log.filesystem import RealFileSystem
+from respkv.node.backup.applied_log import clock_of
 from respkv.node.backup.kept_log import KeptLog
 from respkv.node.backup.state import FILE, BackupState, Hold, read_state, write_state
 from respkv.steps import complete
+from tests.log.checkpoint_fixture import SavingVoter, disk_with
 
 
 def entries(first, last):
@@ -28,6 +30,20 @@ def test_the_kept_log_is_found_again_and_a_damaged_file_counts_as_missing(tmp_pa
     assert kept.block_after(1, 5) is None
     min(tmp_path.glob("backup-log-2-*")).write_bytes(bytes(100))
     assert kept.block_after(2, 5) is None
+
+
+@pytest.mark.parametrize("offset_ms", [0, -5_000])
+def test_a_checkpoint_and_its_snapshot_give_the_same_clock(offset_ms):
+    node = SavingVoter(disk_with({}))
+    node.run("SET key value")
+    node.replica.keyspace.clock_offset_ms = offset_ms
+    expected = node.replica.keyspace.now_ms, offset_ms
+    node.save()
+    saved, volume = node.manager.saved, node.storage.volume
+    assert clock_of(volume, saved.base) == expected
+    saved.with_snapshot(saved.base, lambda _: node.disk.remove(volume.path(saved.base.checkpoint)))
+    node.turns()
+    assert clock_of(volume, saved.base) == expected
 
 
 def test_the_oldest_hold_counts_until_it_expires():
