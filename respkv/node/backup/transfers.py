@@ -17,7 +17,7 @@ class Transfer:
         self.state = saved.base
         self.is_exporting = True
         self.was_read = False
-        self.waiters: list[Callable[[], None]] = []  # called when the export ends
+        self.when_exported: list[Callable[[], None]] = []  # also called after a failure
         self._file: SnapshotFile | None = None
         self._problem = "see the node's log"
         self._runtime = runtime
@@ -60,5 +60,5 @@ class Transfer:
             self._file = SnapshotFile(volume.fs, volume.directory, self.state) if ok else None
         except OSError as error:
             self._problem = str(error)
-        for waiter in self.waiters.copy():
-            waiter()
+        for call in self.when_exported.copy():
+            call()

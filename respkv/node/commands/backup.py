@@ -228,9 +228,9 @@ def _snapshot(session: Connection, words: Argv) -> Any:
         return transfer.read_at(offset, REPLY_BYTES)
 
     def answer() -> None:
-        if answer not in transfer.waiters:
+        if answer not in transfer.when_exported:
             return
-        transfer.waiters.remove(answer)
+        transfer.when_exported.remove(answer)
         reply: Reply = CommandError(_EXPORTING)
         if transfer.is_exporting:
             node.backups.prolong_offer(transfer)
@@ -243,7 +243,7 @@ def _snapshot(session: Connection, words: Argv) -> Any:
         node.call_soon(session.resume)
 
     session.wait()
-    transfer.waiters.append(answer)
+    transfer.when_exported.append(answer)
     node.call_later(EXPORT_SECONDS, answer)
     return LATER
 
