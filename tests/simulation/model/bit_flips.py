@@ -20,13 +20,15 @@ def keep_flipping(node: "SimulatedNode") -> None:
             for manager in node.snapshot_managers.values():
                 manager.saved.is_suspect = True
         return
+    if node.booted and world.happens(100):
+        node.handle(node.save)  # most runs would have few files
     for name in disk.names(DIRECTORY) if world.happens(100) else ():
         is_data = owner_of(name) is not None or name.startswith(
             (CHECKPOINT_PREFIX, SNAPSHOT_PREFIX)
         )
         if (
             is_data
-            and world.happens(150)
+            and world.happens(300)
             and (size := len(disk._names[f"{DIRECTORY}/{name}"].durable))
         ):
             world.count("bits flipped")
