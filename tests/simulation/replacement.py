@@ -31,7 +31,7 @@ class ReplacementCluster(Cluster):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
-        self.faults.wipes = False
+        self.faults.wipes = self.faults.with_bit_flips = False
         self.faults.destructions = 0
         self.world.after(FIRST_LOSS, self._lose_one)
 
