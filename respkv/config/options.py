@@ -262,7 +262,7 @@ _OPTIONS: Final = (
         "auto",
         parsers.size_or_auto,
         True,
-        "growth of the write-ahead log that triggers a checkpoint, in bytes; auto is 32mb, or more "
+        "growth of the write-ahead log that triggers a checkpoint, in bytes; auto is 64mb, or more "
         "while large collections change",
     ),
     Option(

@@ -13,7 +13,13 @@ from respkv.errors import LogTimeBehind
 from respkv.keyspace import packing
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import Cache, CacheBudget, CachedKey
+from respkv.keyspace.cache.cache import (
+    BYPASSING,
+    BYPASSING_BYTES_MAX,
+    Cache,
+    CacheBudget,
+    CachedKey,
+)
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
@@ -164,7 +170,7 @@ class Keyspace:
             LogTimeBehind: not applying, and the key or a field has expired only by the leader's
                 clock.
         """
-        cached = self._find(key)
+        cached = self._find(key, not self.context.applying)
         if cached is None or (
             (cached.deadline_ms >= 0 or isinstance(cached.value, Hash)) and self._is_gone(cached)
         ):
@@ -183,12 +189,12 @@ class Keyspace:
             )
         return value
 
-    def _find(self, key: bytes) -> CachedKey | None:
+    def _find(self, key: bytes, may_bypass: bool) -> CachedKey | None:
         cached = self._cached.get(key)
         if cached is None:
             if not self.context.applying:
                 self._budget.trim()
-            return self._cache.load(key)
+            return self._cache.load(key, self.now_ms if may_bypass else -1)
         cached.is_used = True
         self._budget.hits += 1
         return cached
@@ -228,7 +234,7 @@ class Keyspace:
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
-        cached = self._find(key)
+        cached = self._find(key, not self.context.applying)
         if cached is None or self._is_gone(cached):
             if not self.context.applying:
                 self.local.stats.misses += 1
@@ -243,7 +249,7 @@ class Keyspace:
         self._put(key, value, keeps_deadline, not keeps_deadline)
 
     def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> CachedKey:
-        cached = self._find(key)
+        cached = self._find(key, isinstance(value, bytes) and len(value) <= BYPASSING_BYTES_MAX)
         if cached is None or (
             (cached.deadline_ms >= 0 or isinstance(cached.value, Hash))
             and self._expires_before_write(cached)
@@ -252,17 +258,7 @@ class Keyspace:
             cached, is_access = self._cache.add(key, value), True
             self.database.track(cached)
         else:
-            if cached.dirty_in != self._cache.epoch:
-                self._cache.will_change(cached)
-            old = cached.value
-            if isinstance(old, bytes) and isinstance(value, bytes) and len(old) == len(value):
-                cached.value = value
-            else:
-                if old is not value:
-                    self.database.discount(cached)
-                    self._release(old)
-                cached.value = value
-                self.database.count(cached)
+            self._replace(cached, value)
             if cached.deadline_ms >= 0 and not keeps_deadline:
                 self.database.clear_deadline(cached)
         self._count_change(key)
@@ -275,6 +271,22 @@ class Keyspace:
         if self._blocked_keys:
             self.blocked.mark_ready(self.db_index, key)
         return cached
+
+    def _replace(self, cached: CachedKey, value: Value) -> None:
+        if cached.dirty_in != self._cache.epoch:
+            if cached.slot == BYPASSING and isinstance(value, bytes):
+                self._cache.write_through(cached, value)
+                return
+            self._cache.will_change(cached)
+        old = cached.value
+        if isinstance(old, bytes) and isinstance(value, bytes) and len(old) == len(value):
+            cached.value = value
+            return
+        if old is not value:
+            self.database.discount(cached)
+            self._release(old)
+        cached.value = value
+        self.database.count(cached)
 
     def notify(self, kind: int, event: bytes, key: bytes, db: int = -1) -> None:
         """Queue a keyspace notification, to be published once the change is committed.
@@ -307,7 +319,7 @@ class Keyspace:
 
     def delete(self, key: bytes) -> bool:
         """Remove `key`; return False if it was absent, or has been removed as expired instead."""
-        cached = self._find(key)
+        cached = self._find(key, False)
         if cached is None or self._expires_before_write(cached):
             return False
         self._release(self._unlink(cached))

@@ -3,6 +3,9 @@
 Commands work on cached values only. A changed value is *dirty* until it gets a new record, which
 happens when it is evicted or at a checkpoint. A value that was dirty when the running checkpoint
 began is *pending*: it is written before it changes again, or moves to another position.
+
+Once the cache is full, a short string *bypasses* it unless it was missed recently: caching a key and
+evicting another costs more than reading or writing its record.
 """
 
 from typing import Final
@@ -36,6 +39,11 @@ from respkv.storage.table import Table, key_in, payload_in
 CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two dicts
 UNLIMITED: Final = 1 << 60
 CLEAN: Final = 0
+BYPASSING: Final = -1  # in place of a slot
+BYPASSING_BYTES_MAX: Final = 16 << 10
+MISSED_BITS: Final = 16  # this many recent misses are remembered, as a power of two
+MISSED_MASK: Final = (1 << MISSED_BITS) - 1
+ADMITTED_ONE_IN: Final = 64  # of the others, so that a larger working set gets in too
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
 WRITE_COST: Final = 512  # of one record, in bytes of payload
 _NONE_SHARED: Final[list[bytes]] = []
@@ -59,7 +67,7 @@ class CachedKey:
         self.position = position
         self.size = 0
         self.stored_size = 0  # by its record's weight
-        self.slot = 0  # in one of the cache's two lists
+        self.slot = BYPASSING  # in one of the cache's two lists
 
 
 class CacheBudget:
@@ -74,6 +82,21 @@ class CacheBudget:
         self.caches: list[Cache] = []
         self._copied_bytes = 0
         self._hand = 0
+        self._missed = bytearray()  # by the low bits of a key's number: its next bits
+        self._bypasses = 0
+
+    def admits(self, number: int) -> bool:
+        """Note a miss of the key with this number, and return whether to cache it."""
+        if self.used_bytes < self.limit_bytes - (self.limit_bytes >> 6):
+            return True
+        if not self._missed:
+            self._missed = bytearray(MISSED_MASK + 1)
+        tag = (number >> MISSED_BITS) % 255 + 1
+        if self._missed[number & MISSED_MASK] == tag:
+            return True
+        self._missed[number & MISSED_MASK] = tag
+        self._bypasses += 1
+        return self._bypasses % ADMITTED_ONE_IN == 0
 
     def trim(self) -> None:
         """Evict down to the limit. No running handler may be about to change a value it holds."""
@@ -122,6 +145,7 @@ class Cache:
         self._cold_bytes = 0  # the `stored_size` of the keys that are not cached
         self._hand = 0
         self._is_in_budget = False
+        self._first_number = 0  # see `CacheBudget.admits`: a key's is this plus its position
         self._attached: dict[bytes, str] = {}  # the files of clean values, by key
         self._checkpoint: Checkpoint | None = None
         self._next_pending = 0
@@ -150,16 +174,28 @@ class Cache:
     def find(self, key: bytes) -> CachedKey | None:
         """Return a key, which is cached from now on; None if it is not stored."""
         cached = self.by_key.get(key)
-        return self.load(key) if cached is None else cached
+        return self.load(key, -1) if cached is None else cached
 
-    def load(self, key: bytes) -> CachedKey | None:
-        """Like `find`, for a key that is not cached."""
+    def load(self, key: bytes, now_ms: int) -> CachedKey | None:
+        """Like `find`, for a key that is not cached.
+
+        Unless `now_ms` is -1, a string that has not expired by then may be `BYPASSING`. It can only be
+        read, get a deadline, and be passed to `write_through`.
+        """
         if self.is_complete():
             return None
         position, body = self.table.find(key)
         if position < 0:
             return None
         self.budget.misses += 1
+        if now_ms >= 0 and body[0] == STRING and self._bypasses(position, len(body)):
+            payload = payload_in(body)
+            cached = CachedKey(key, payload, position)
+            cached.stored_size = len(key) + len(payload)
+            if self._deadlines.count:
+                cached.deadline_ms = self._deadlines.at(position)
+            if not 0 <= cached.deadline_ms < now_ms:
+                return cached
         return self._admit_record(key, position, body)
 
     def find_at(self, position: int) -> CachedKey:
@@ -197,6 +233,9 @@ class Cache:
         body = self.table.read(position)
         return key_in(body), decode(body[0], payload_in(body), _NONE_SHARED)
 
+    def _bypasses(self, position: int, size: int) -> bool:
+        return size <= BYPASSING_BYTES_MAX and not self.budget.admits(self._first_number + position)
+
     def _admit_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
         payload = payload_in(body)
         value = decode(body[0], payload, _NONE_SHARED)
@@ -213,11 +252,21 @@ class Cache:
     # --- changing ----------------------------------------------------------------------------
 
     def add(self, key: bytes, value: Value) -> CachedKey:
-        """Append a new key."""
-        cached = self._admit(key, value, self.table.append())
+        """Append a new key, which may be `BYPASSING`."""
+        position = self.table.append()
+        if isinstance(value, bytes) and self._bypasses(position, len(value)):
+            cached = CachedKey(key, value, position)
+            self.write_through(cached, value)
+            return cached
+        cached = self._admit(key, value, position)
         cached.dirty_in = self.epoch
         self.dirty_count += 1
         return cached
+
+    def write_through(self, bypassing: CachedKey, string: bytes) -> None:
+        """Give a key that is not cached a string of at most `BYPASSING_BYTES_MAX`."""
+        self.table.write(bypassing.position, bypassing.key, STRING, string, False)
+        self.add_stored(len(bypassing.key) + len(string) - bypassing.stored_size)
 
     def add_cold(self, key: bytes, value: Value) -> bool:
         """Append a new key without caching it, if that is possible; return whether it was."""
@@ -232,7 +281,8 @@ class Cache:
         """Count keys that are in the table, and not cached."""
         self.stored_bytes += size
         self._cold_bytes += size
-        self.budget.is_partial |= self.table.count > 0
+        if self.table.count:
+            self.budget.is_partial = True
 
     def will_change(self, cached: CachedKey) -> None:
         """Mark a value as dirty, before it changes; unnecessary if `dirty_in` is the `epoch`."""
@@ -286,6 +336,7 @@ class Cache:
         if not self._is_in_budget and self.budget.limit_bytes != UNLIMITED:
             self._is_in_budget = True
             self.budget.caches.append(self)
+            self._first_number = 1_000_003 * len(self.budget.caches)
         return cached
 
     def _forget(self, cached: CachedKey) -> None:

@@ -42,7 +42,7 @@ def test_only_the_default_threshold_follows_the_size_of_rewritten_values(tmp_pat
             return int(client.info("persistence")["respkv_snapshot_log_bytes"])
 
         assert client.config_get("snapshot-log-bytes") == {"snapshot-log-bytes": "134217728"}
-        assert due_at() == 32 * MIB
+        assert due_at() == 64 * MIB
         client.config_set("snapshot-log-bytes", "128mb")
         client.set("key", random.Random(1).randbytes(33 * MIB))
         client.save()
@@ -51,4 +51,4 @@ def test_only_the_default_threshold_follows_the_size_of_rewritten_values(tmp_pat
         assert due_at() // MIB == 132
         client.set("other", "small")
         client.save()
-        assert due_at() == 32 * MIB
+        assert due_at() == 64 * MIB
