@@ -16,7 +16,8 @@ SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
 
 CACHED_READ_SECONDS: Final = 0.000_05
 CACHED_BYTES_PER_SECOND: Final = 500e6
-SLOW_READ_SHARE: Final = 20  # timed reads wait for the device for 1/20 of the time at most
+SLOW_READ_SHARE: Final = 20  # timed reads wait for the device for about 1/20 of the time
+SLOW_READS_APART: Final = 32  # a single slow read may only have been preempted
 
 
 class System(ABC):
@@ -28,6 +29,7 @@ class System(ABC):
     sockets_are_files = False  # `os.write` accepts socket descriptors
     sighup = 0  # the signal number of SIGHUP; 0: not available
     _slow_reads_until = 0.0
+    _reads_since_slow = SLOW_READS_APART
 
     # --- files -------------------------------------------------------------------------------
 
@@ -62,15 +64,18 @@ class System(ABC):
     def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
         """Return these bytes, or None if reading them would wait for the device.
 
-        A system that cannot tell times the read. After a slow one, all count as slow for a while.
+        A system that cannot tell times the read. After slow ones, all count as slow for a while.
         """
         began = time.perf_counter()
         if began < self._slow_reads_until:
             return None
         data = self.read_at(fd, size, offset)
         seconds = time.perf_counter() - began
+        self._reads_since_slow += 1
         if seconds > CACHED_READ_SECONDS + size / CACHED_BYTES_PER_SECOND:
-            self._slow_reads_until = began + seconds * SLOW_READ_SHARE
+            if self._reads_since_slow < SLOW_READS_APART:
+                self._slow_reads_until = began + seconds + min(seconds, 1) * SLOW_READ_SHARE
+            self._reads_since_slow = 0
         return data
 
     def advise_random(self, fd: int) -> None:
