@@ -604,9 +604,9 @@ class Keyspace:
         self.local, replaced.local = replaced.local, LocalState()
         self.track_accesses(self.local.accesses)
         self.local.seen_expired.clear()
+        replaced.backing.close()  # first, so that no `KeyWalk` holds files it will not read
         for database in replaced.databases:
             self.local.lazy_free.add_database(database)
-        replaced.backing.close()
 
     def tables(self) -> list[Table]:
         """Return the table of each database."""
