@@ -17,7 +17,7 @@ from pathlib import Path
 
 from bench.harness.client import Client
 from bench.harness.processes import START_SECONDS, Build, Server, running
-from bench.micro.stalls import cpu_seconds
+from bench.micro.stalls import call_unparsed, cpu_seconds
 from bench.report import BASELINE
 from respkv.wire.run import encode_command
 
@@ -53,8 +53,12 @@ def longest_pause(server: Server, client: Client, requests: Iterable[bytes]) -> 
             while not select.select([other.socket], [], [], 0.0005)[0]:
                 longest, now = max(longest, now - began), cpu_seconds(server.process.pid)
             other.reply()
-            while client.reply() != b"end":
-                pass
+            replies = b""
+            while not replies.endswith(b"end\r\n"):  # parsing would take most of the time
+                received = client.socket.recv(1 << 20)
+                if not received or (received.startswith(b"-") and not replies):
+                    raise RuntimeError(f"the writes failed: {received[:200]!r}")
+                replies += received
     return longest
 
 
@@ -71,7 +75,8 @@ def measure(build: Build, fill: list[bytes], writes: list[bytes]) -> str:
         running(build, Path(scratch), "everysec") as server,
         Client(server.port, START_SECONDS) as client,
     ):
-        longest_pause(server, client, fill)
+        for at in range(0, len(fill), 50):
+            call_unparsed(client, b"".join(fill[at : at + 50]))
         client.call(b"SAVE")
         time.sleep(1.5)  # the garbage collector visits the new objects once
         cpu, disk = server.cpu_seconds(), written_bytes(server)
