@@ -3,6 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.list import List, load
 from tests.commands.comparison import (
     call,
@@ -481,6 +482,7 @@ def test_long_lists(reference: Reference, sequence: list[Argv]) -> None:
 
 def test_the_bytes_of_a_list_are_counted_through_every_change(handlers: Ours) -> None:
     """The byte count behind MEMORY USAGE is updated incrementally, and must not drift."""
+    handlers.keyspace = Keyspace()  # in memory: an evicted list is counted afresh
     lines = """
         RPUSH l a bb ccc dddd bb bb bb bb bb bb bb bb bb bb bb
         LPUSH l eeeee
