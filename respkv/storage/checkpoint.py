@@ -110,6 +110,8 @@ class Checkpoint:
         self.on_close.close()
         for table in self._tables.values():
             table.delta = None
+        for delta in self._deltas.values():
+            delta.pages.clear()
         store.file_set.release(self._created)
         if not self.is_committed:  # its deltas are lost, so the next one writes an image
             store.use_files({}, store.attachments)

@@ -28,10 +28,7 @@ def delta_chunks(words: WordArray, delta: Delta) -> Iterator[bytes]:
     for start in range(0, len(numbers), PAGES_PER_CHUNK):
         some = numbers[start : start + PAGES_PER_CHUNK]
         head = _HEAD.pack(b"P", words.number, len(some)) + pack(f"<{len(some)}I", *some)
-        chunk = b"".join([head, *map(delta.pages.pop, some)])
-        for number in some:
-            words.thaw(number)
-        yield chunk
+        yield b"".join([head, *map(words.pop_page, some)])
     yield from _journal_chunks(words, delta.amendments, PAGES_MAX)
 
 

@@ -9,7 +9,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
-from respkv.storage.word_array import WORD_BITS, WORD_MASK, Delta, WordArray
+from respkv.storage.word_array import (
+    COMPILED,
+    TOUCHED_AT_ONCE,
+    WORD_BITS,
+    WORD_MASK,
+    Delta,
+    WordArray,
+)
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -189,6 +196,8 @@ class Table:
         self._mask = (1 << self.count.bit_length()) - 1
         flagged: list[int] = []
         for position in range(start, end):
+            if COMPILED and position % TOUCHED_AT_ONCE == 0:
+                self._touch_buckets(position)
             word = self.rows.get(ROW_WORDS * position + HASH)
             if rehashes:
                 word = word & FLAGGED | self._hash(key_in(self.read(position)))
@@ -260,8 +269,27 @@ class Table:
             holder, index = self.rows, ROW_WORDS * (found - 1) + NEXT
         holder.set_unsaved(index, link)
 
+    def _touch_buckets(self, start: int) -> None:
+        """Prepare for linking the next positions."""
+        self._heads.touch(
+            [
+                int(self._bucket(self.rows.get(ROW_WORDS * position + HASH) & HASH_MASK))
+                for position in range(start, start + TOUCHED_AT_ONCE)
+            ]
+        )
+
+    def _touch_chains(self, start: int) -> None:
+        """Prepare for splitting the next buckets."""
+        links = [int(self._heads.get(bucket)) for bucket in range(start, start + TOUCHED_AT_ONCE)]
+        while links:
+            indexes = [ROW_WORDS * (link - 1) + NEXT for link in links if link]
+            self.rows.touch(indexes)
+            links = [int(self.rows.get(index)) for index in indexes]
+
     def _split(self) -> None:
         bucket = self._buckets & self._mask >> 1
+        if COMPILED and bucket % TOUCHED_AT_ONCE == 0:
+            self._touch_chains(bucket)
         self._buckets += 1
         if self._buckets > self._mask:
             self._mask = self._mask << 1 | 1

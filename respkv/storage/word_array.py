@@ -11,6 +11,10 @@ PAGE_WORDS: Final = 1 << PAGE_BITS
 PAGE_MASK: Final = PAGE_WORDS - 1
 PAGE_BYTES: Final = 4 * PAGE_WORDS
 PAGES_MAX: Final = 1 << 22
+BLOCK_BITS: Final = 16
+BLOCK_MASK: Final = (1 << BLOCK_BITS) - 1
+BLOCK_PAGES: Final = 1 << (BLOCK_BITS - PAGE_BITS)
+TOUCHED_AT_ONCE: Final = 64  # see `WordArray.touch`
 WORD_BITS: Final = 32
 WORD_MASK: Final = (1 << WORD_BITS) - 1
 CHANGE_BYTES: Final = 8  # in a journal: the word, then its index
@@ -24,101 +28,142 @@ SHARED: Final = 255  # a checkpoint has yet to write it, so it is copied before 
 class Delta:
     """What leads from an array's last checkpoint to the next, in the order of these fields."""
 
-    def __init__(self, kept_pages: int, journal: "array[int]", pages: dict[int, Any]) -> None:
+    def __init__(
+        self, kept_pages: int, journal: "array[int]", pages: dict[int, bytes | None]
+    ) -> None:
         self.kept_pages = kept_pages
         self.journal = journal
-        self.pages = pages
+        self.pages = pages  # None while the array still has the same content
         self.amendments = array("Q")  # a second journal
 
 
 class WordArray:
-    """Words by index, in pages of 4 KiB that are allocated on demand, so growth copies nothing.
+    """Words by index. Checkpoints save pages of 4 KiB, and memory is allocated in blocks of 64 pages.
 
-    The interpreter is fastest with pages of type `array`. Compiled code would create an int object
-    for each access to those, but reads and writes a `bytearray` directly.
+    With an object for each page, a random access would miss the CPU's cache twice. The interpreter is
+    fastest with blocks of type `array`. Compiled code would create an int object for each access to
+    those, but reads and writes a `bytearray` directly.
     """
 
     def __init__(self) -> None:
         self.number = 0  # identifies it in checkpoints; 0: it was in none
-        self._pages: list[Any] = []
+        self._blocks: list[Any] = []  # each may lack its last pages, or all
         self._states = bytearray()
         self._journal = array("Q")
         self._kept_pages = PAGES_MAX  # the fewest pages since the last checkpoint
+        self._shared: dict[int, bytes | None] = {}  # the pages of the last delta
 
     def get(self, index: "i64") -> "i64":
         """Return a word; 0 if it was never set."""
-        number = index >> PAGE_BITS
-        if number >= len(self._pages):
-            return 0
-        page = self._pages[number]
-        if page is None:
-            return 0
         if not COMPILED:
-            word: int = page[index & PAGE_MASK]
+            try:
+                word: int = self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK]
+            except IndexError:
+                return 0
             return word
-        return _word_at(page, (index & PAGE_MASK) << 2)
+        if index >> BLOCK_BITS >= len(self._blocks):
+            return 0
+        block: bytearray = self._blocks[index >> BLOCK_BITS]
+        at = (index & BLOCK_MASK) << 2
+        return _word_at(block, at) if at < len(block) else 0
+
+    def touch(self, indexes: list[int]) -> "i64":
+        """Bring some words into the CPU's cache. This loop is so short that its misses overlap."""
+        total: i64 = 0  # returned, or the compiler would drop the reads
+        if COMPILED:
+            blocks = self._blocks
+            for each in indexes:
+                index: i64 = each
+                if index >> BLOCK_BITS < len(blocks):
+                    block: bytearray = blocks[index >> BLOCK_BITS]
+                    at: int = (index & BLOCK_MASK) << 2
+                    if at < len(block):
+                        total += block[at]
+        return total
 
     def set(self, index: "i64", word: "i64") -> None:
         """Replace a word."""
         number: int = index >> PAGE_BITS
-        if number < len(self._pages):
+        if number < len(self._states):
             state = self._states[number]
             if state != UNSAVED:
                 if state == SHARED:
-                    self._pages[number] = self._pages[number][:]
+                    self._unshare(number)
                 self._states[number] = state - 1
                 self._journal.append(int(index) << WORD_BITS | int(word))
         self.set_unsaved(index, word)
 
     def set_unsaved(self, index: "i64", word: "i64") -> None:
         """Replace a word whose value in checkpoints does not matter."""
-        number = index >> PAGE_BITS
-        found = self._pages[number] if number < len(self._pages) else None
-        if found is None:
-            found = self._put_page(number, bytearray(PAGE_BYTES))
         if not COMPILED:
-            found[index & PAGE_MASK] = word
+            try:
+                self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK] = word
+            except IndexError:
+                self._allocate(index >> PAGE_BITS)[index & BLOCK_MASK] = word
             return
-        page: bytearray = found
-        at: int = (index & PAGE_MASK) << 2
-        page[at] = int(word & 0xFF)
-        page[at + 1] = int(word >> 8 & 0xFF)
-        page[at + 2] = int(word >> 16 & 0xFF)
-        page[at + 3] = int(word >> 24 & 0xFF)
+        if index >> BLOCK_BITS >= len(self._blocks):
+            self._allocate(index >> PAGE_BITS)
+        block: bytearray = self._blocks[index >> BLOCK_BITS]
+        at: int = (index & BLOCK_MASK) << 2
+        if at >= len(block):
+            self._allocate(index >> PAGE_BITS)
+        block[at] = int(word & 0xFF)
+        block[at + 1] = int(word >> 8 & 0xFF)
+        block[at + 2] = int(word >> 16 & 0xFF)
+        block[at + 3] = int(word >> 24 & 0xFF)
 
     def end(self) -> int:
         """Return an index from which on all words are 0."""
-        return len(self._pages) << PAGE_BITS
+        return len(self._states) << PAGE_BITS
 
     def memory_bytes(self) -> int:
         """Return the size of the pages, as if none were missing."""
-        return len(self._pages) * PAGE_BYTES
+        return len(self._states) * PAGE_BYTES
 
     def truncate(self, end: int) -> None:
         """Free the pages from index `end` on, but for one that growth would need again."""
-        if len(self._pages) > (end >> PAGE_BITS) + 2:
+        if len(self._states) > (end >> PAGE_BITS) + 2:
             self.keep_pages((end >> PAGE_BITS) + 2)
 
     def keep_pages(self, count: int) -> None:
         """Free all pages but the first `count`."""
-        del self._pages[count:]
+        for number in range(count, len(self._states)):
+            if self._states[number] == SHARED:
+                self._unshare(number)
         del self._states[count:]
+        del self._blocks[count // BLOCK_PAGES + 1 :]
+        if count // BLOCK_PAGES < len(self._blocks):
+            del self._blocks[-1][_start_of(count) :]
         self._kept_pages = min(self._kept_pages, count)
 
     def free_some(self, pages: int) -> int:
         """Drop at most this many pages from the end, and return how many."""
-        freed = min(pages, len(self._pages))
-        self.keep_pages(len(self._pages) - freed)
+        freed = min(pages, len(self._states))
+        self.keep_pages(len(self._states) - freed)
         return freed
 
-    def _put_page(self, number: int, content: bytearray) -> Any:
-        missing = number + 1 - len(self._pages)
-        if missing > 0:
-            self._pages += [None] * missing
-            self._states.extend(bytes(missing))
-        page: Any = content if COMPILED else array("I", content)
-        self._pages[number] = page
-        return page
+    def _allocate(self, page: int) -> Any:
+        """Make a page exist, and return its block. A small array grows page by page."""
+        number = page // BLOCK_PAGES
+        while len(self._blocks) <= number:
+            self._blocks.append(_new_block(bytearray()))
+        block = self._blocks[number]
+        pages = BLOCK_PAGES if number and not len(block) else page % BLOCK_PAGES + 1
+        if pages > len(block) // _PAGE_ITEMS:
+            block.extend(_new_block(bytearray((pages - len(block) // _PAGE_ITEMS) * PAGE_BYTES)))
+            self._states.extend(bytes(max(number * BLOCK_PAGES + pages - len(self._states), 0)))
+        return block
+
+    def _has_page(self, number: int) -> bool:
+        return _start_of(number) < len(self._blocks[number // BLOCK_PAGES])
+
+    def _copy_page(self, number: int) -> bytes:
+        start = _start_of(number)
+        return bytes(self._blocks[number // BLOCK_PAGES][start : start + _PAGE_ITEMS])
+
+    def _unshare(self, number: int) -> None:
+        if number in self._shared:
+            self._shared[number] = self._copy_page(number)
 
     # --- checkpoints -------------------------------------------------------------------------
 
@@ -129,45 +174,55 @@ class WordArray:
 
     def freeze(self, is_image: bool) -> Delta:
         """Return the changes since the last call, or for an image all pages; nothing is copied."""
-        pages: dict[int, Any] = {}
-        for number in range(len(self._pages)):
+        pages: dict[int, bytes | None] = {}
+        for number in range(len(self._states)):
             if is_image or self._states[number] == UNSAVED:
-                if self._pages[number] is not None:
-                    pages[number] = self._pages[number]
+                if self._has_page(number):
+                    pages[number] = None
                     self._states[number] = SHARED
             else:
                 self._states[number] = SAVED
         delta = Delta(self._kept_pages, array("Q") if is_image else self._journal, pages)
         self._journal, self._kept_pages = array("Q"), PAGES_MAX
+        self._shared = pages
         return delta
 
     def amend(self, delta: Delta, index: int) -> None:
         """Put the current value of a word into a delta that was frozen before it was set."""
         delta.amendments.append(index << WORD_BITS | int(self.get(index)))
 
-    def thaw(self, number: int) -> None:
-        """Note that the last delta no longer needs a page."""
-        if number < len(self._pages) and self._states[number] == SHARED:
-            self._states[number] = SAVED
+    def pop_page(self, number: int) -> bytes:
+        """Remove a page from the last delta, and return its content."""
+        return self._shared.pop(number) or self._copy_page(number)
 
     def load_page(self, number: int, content: bytearray) -> None:
         """Replace a page by that of a delta."""
-        self._put_page(number, content)
+        start = _start_of(number)
+        self._allocate(number)[start : start + _PAGE_ITEMS] = _new_block(content)
 
     def replay(self, journal: bytearray, pages: "i64") -> None:
         """Apply the changes of a journal that are within the first `pages`."""
-        at: i64 = 0
-        end: i64 = len(journal)
-        while at < end:
-            index = _word_at(journal, at + 4)
-            if index >> PAGE_BITS < pages:
-                self.set_unsaved(index, _word_at(journal, at))
-            at += CHANGE_BYTES
+        for at in range(0, len(journal), TOUCHED_AT_ONCE * CHANGE_BYTES):
+            end = min(at + TOUCHED_AT_ONCE * CHANGE_BYTES, len(journal))
+            indexes = [int(_word_at(journal, each + 4)) for each in range(at, end, CHANGE_BYTES)]
+            self.touch(indexes)
+            for number, index in enumerate(indexes):
+                if index >> PAGE_BITS < pages:
+                    self.set_unsaved(index, _word_at(journal, at + number * CHANGE_BYTES))
 
     def mark_saved(self) -> None:
         """End loading: the content is that of the last checkpoint."""
-        self._states = bytearray([UNSAVED if page is None else SAVED for page in self._pages])
+        for number in range(len(self._states)):
+            self._states[number] = SAVED if self._has_page(number) else UNSAVED
         self._kept_pages = PAGES_MAX
+
+
+def _new_block(content: bytearray) -> Any:
+    return content if COMPILED else array("I", content)
+
+
+def _start_of(page: int) -> int:
+    return page % BLOCK_PAGES * _PAGE_ITEMS
 
 
 def _word_at(data: bytearray, offset: "i64") -> "i64":
@@ -184,3 +239,4 @@ def _probe() -> None:
 
 
 COMPILED: Final[bool] = not hasattr(_probe, "__code__")
+_PAGE_ITEMS: Final[int] = PAGE_BYTES if COMPILED else PAGE_WORDS  # in a block
