@@ -69,7 +69,8 @@ class Follower(OneVoter):
         self.last = (index, self.term)
         self.append()
         assert self.replica.raft.install_snapshot(index, self.term, self.now)
-        self.replica.snapshot_installed(Keyspace(1), index, self.term)
+        keyspace = Keyspace(1, self.replica.runtime.storage.new_backing(0))
+        self.replica.snapshot_installed(keyspace, index, self.term)
         self.log_writer.add_snapshot(0, index, self.term, self.replica.snapshot_recorded)
         self.turns()
 

@@ -35,7 +35,7 @@ def set_sessions(cluster: SimulatedCluster) -> list[bytes]:
 
 def assert_sessions_live(cluster: SimulatedCluster, keys: list[bytes], since: float) -> None:
     for key in keys:
-        ttl = cluster.at_leader(b"TTL", key)
+        ttl = cluster.at_leader(b"PTTL", key) / 1000
         assert ttl == pytest.approx(HOUR - (time.time() - since), abs=2)
 
 

@@ -1,6 +1,7 @@
 """Running unattended: log rotation, systemd notification, the pid file and signals."""
 
 import contextlib
+import json
 import os
 import shutil
 import signal
@@ -9,8 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
+from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
 
 pytestmark = pytest.mark.system
 
@@ -112,13 +116,15 @@ def test_daemonize_detaches_from_the_terminal(tmp_path: Path, log: Path) -> None
 
 
 def test_ctrl_c_during_a_snapshot_stops_the_server_without_a_traceback(tmp_path: Path) -> None:
-    with ServerProcess(tmp_path / "data") as server:
+    with ServerProcess(tmp_path / "data") as server, Client(server.port) as client:
+        client.call("SET", "large", bytes(IN_PROCESS_BYTES + 1))
 
         def is_snapshot_running() -> bool:
             """A snapshot may start and finish between two polls; if so, start another."""
-            if b"rdb_bgsave_in_progress:0" in server.ask(b"INFO persistence"):
-                assert server.ask(b"SET a 1") == b"+OK\r\n"
-                assert server.ask(b"BGSAVE") == b"+Background saving started\r\n"
+            if not any(each.role == SNAPSHOT_PROCESS for each in usages(server.process.pid)):
+                client.pipeline("SET a 1", "SAVE")
+                (replica,) = json.loads(client.call("RESPKV.BACKUP", "STATUS"))["replicas"]
+                server.ask(b"RESPKV.BACKUP SNAPSHOT 0 %d 0" % replica["snapshot_index"], 0.05)
             return _snapshot_ignores_ctrl_c(server)
 
         wait_until(is_snapshot_running)
@@ -131,7 +137,7 @@ def _snapshot_ignores_ctrl_c(server: ServerProcess) -> bool:
     """Return whether the snapshot process is running and already ignores SIGINT."""
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if f"snapshot_child\0{server.process.pid}\0" in (process / "cmdline").read_text():
+            if f"export_child\0{server.process.pid}\0" in (process / "cmdline").read_text():
                 status = (process / "status").read_text()
                 ignored = int(status.partition("SigIgn:")[2].split()[0], 16)
                 return bool(ignored & 1 << signal.SIGINT - 1)

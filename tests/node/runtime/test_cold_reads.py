@@ -23,8 +23,8 @@ _numbers = count()
 
 def displace(client: Client) -> None:
     """Push all earlier keys out of the cache and the write buffer, and cache the key `{t}hot`."""
-    for _ in range(5):
-        client.pipeline(*[("SET", f"{{t}}{next(_numbers)}", "x" * 2_000) for _ in range(15)])
+    for _ in range(5):  # lists, because new strings bypass a full cache
+        client.pipeline(*[("RPUSH", f"{{t}}{next(_numbers)}", "x" * 2_000) for _ in range(15)])
     for _ in range(2):
         client.call("SET", "{t}hot", "hot")
 

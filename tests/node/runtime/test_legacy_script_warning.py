@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,7 +12,7 @@ import pytest
 
 from respkv.entry import Entry
 from respkv.log.filesystem import RealFileSystem
-from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
+from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, ScriptMark, read_mark
 from respkv.log.wal import Wal
 from respkv.wire.run import encode_command
 from tests.harness.process import ServerProcess
@@ -52,9 +51,9 @@ def never_ready(directory: Path) -> Iterator[ServerProcess]:
         server.kill_group()
 
 
-def running_number(directory: Path, mark: str = IN_SERVER) -> int:
+def running_number(directory: Path) -> int:
     """Return the position of the running command in its entry; -1 if no marker exists."""
-    found = read_mark(RealFileSystem(), str(directory), mark)
+    found = read_mark(RealFileSystem(), str(directory), IN_SERVER)
     return -1 if found is None else found.number
 
 
@@ -101,14 +100,8 @@ def test_salvage_also_drops_a_script_that_hangs_the_snapshot_process(
     tmp_path: Path,
 ) -> None:
     write_log(tmp_path)
-    segments = sorted(path.name for path in tmp_path.glob("wal-*"))
-    arguments = [str(os.getpid()), str(tmp_path), "16", "19", "0:2:1", *segments]
-    building = subprocess.Popen([sys.executable, "-m", "respkv.node.snapshot_child", *arguments])
-    try:
-        wait_until(lambda: running_number(tmp_path, IN_SNAPSHOT) == 2)
-    finally:
-        building.kill()
-        building.wait()
+    # The marker that the snapshot process of releases up to 0.3.0 leaves behind.
+    ScriptMark(RealFileSystem(), str(tmp_path), IN_SNAPSHOT).begin(0, 1, 1, 2, FOR_EVER)
     assert FOR_EVER.decode() in salvage(tmp_path).stdout
     assert salvage(tmp_path, "--accept-loss").returncode == 0
     assert "nothing to repair" in salvage(tmp_path).stdout
