@@ -2,11 +2,13 @@
 
 import gc
 import os
+import sys
 from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.harness.fork_server import ForkServers
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
@@ -34,6 +36,16 @@ def pytest_xdist_auto_num_workers() -> int:
     if hasattr(os, "sched_getaffinity"):
         return len(os.sched_getaffinity(0))
     return os.cpu_count() or 1
+
+
+@pytest.fixture(scope="session", autouse=True)
+def fork_servers() -> Iterator[None]:
+    """Let `ServerProcess` skip the server's imports."""
+    if sys.platform == "linux":
+        ServerProcess.fork_servers = ForkServers()
+    yield
+    if ServerProcess.fork_servers is not None:
+        ServerProcess.fork_servers.close()
 
 
 @pytest.fixture(scope="session")

@@ -1,6 +1,7 @@
 """Starts, logs and stops the processes of the tests and benchmarks."""
 
 import contextlib
+import itertools
 import os
 import signal
 import socket
@@ -10,10 +11,12 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
+from tests.harness.fork_server import ForkServers
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 _NO_LOG = Path(os.devnull)
+_server_numbers = itertools.count()
 
 
 class Process:
@@ -99,6 +102,7 @@ class ServerProcess(Process):
     # The variable may name an interpreter that has another build installed.
     python = os.environ.get("RESPKV_SERVER_PYTHON", sys.executable)
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
+    fork_servers: ForkServers | None = None  # set under pytest
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")
@@ -108,6 +112,7 @@ class ServerProcess(Process):
         self.directory = directory
         self.options = options
         self.program = program
+        self._fork_numbers = itertools.count(next(_server_numbers))
 
     def start(self) -> None:
         """Start the server, and wait until it answers commands."""
@@ -123,8 +128,12 @@ class ServerProcess(Process):
                 (source / "tests").symlink_to(Path.cwd() / "tests")
         self._log_from = self.log.stat().st_size if self.log.exists() else 0
         place = "--port", str(self.port), "--dir", str(self.directory)
+        arguments, forks = [*self.program, *place, *self.options], self.fork_servers
+        if forks is not None and source == Path.cwd() and forks.can_run(self.program[0]):
+            self.process = forks.run(next(self._fork_numbers), arguments, self.log)
+            return
         self.spawn(
-            [self.python, "-m", *self.program, *place, *self.options],
+            [self.python, "-m", *arguments],
             env={**os.environ, "PYTHONPATH": str(source)},
             cwd=source,
             start_new_session=True,
