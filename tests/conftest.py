@@ -9,9 +9,9 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.harness.fork_server import ForkServers
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
+from tests.tiers.fork_server import ForkServers
 
 pytest_plugins = ["pytester", "tests.tiers.plugin"]
 pytest.register_assert_rewrite("tests.commands.comparison")

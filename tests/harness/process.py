@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from tests.harness.fork_server import ForkServers
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -102,7 +101,7 @@ class ServerProcess(Process):
     # The variable may name an interpreter that has another build installed.
     python = os.environ.get("RESPKV_SERVER_PYTHON", sys.executable)
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
-    fork_servers: ForkServers | None = None  # set under pytest
+    fork_servers: Any = None  # under pytest, the `ForkServers` of tests/tiers/fork_server.py
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")

@@ -23,6 +23,8 @@ RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`
 # In the system tier these run first: started last, they would leave the other workers idle for minutes.
 LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/cli/", "tests/http/")
+# Collecting these takes seconds in every worker, so the other tiers leave them out.
+SLOW_SYSTEM_FILES = ("tests/http/test_openapi.py",)
 
 # The skips that CI accepts, besides `NeedsMicromamba`. Each depends on the machine.
 ALLOWED_SKIPS = {
@@ -83,12 +85,18 @@ def _selected_tier(config: pytest.Config) -> str:
     return "all" if names_files or config.option.markexpr else "default"
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    is_slow = collection_path.as_posix().endswith(SLOW_SYSTEM_FILES)
+    return True if is_slow and _selected_tier(config) not in ("system", "all") else None
+
+
 @pytest.hookimpl(tryfirst=True)  # before `-m` looks at the markers
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = _selected_tier(config)
     selected, others = [], []
     for item in items:
         tier = tier_of(item)
+        assert tier == "system" or not item.nodeid.startswith(SLOW_SYSTEM_FILES), item.nodeid
         if tier != "default":
             item.add_marker(tier)
         (selected if wanted in (tier, "all") else others).append(item)
