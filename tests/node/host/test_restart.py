@@ -1,6 +1,7 @@
 """Stored data stays readable, whatever the options of the next start are."""
 
 import contextlib
+import json
 import os
 import select
 import signal
@@ -13,7 +14,9 @@ import redis
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
+from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from respkv.wire.run import encode_command
+from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
@@ -66,10 +69,13 @@ def test_a_write_to_an_out_of_range_database_stays_refused_on_replay(tmp_path: P
 def test_killed_server_restarts_although_its_children_were_frozen(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server, contextlib.ExitStack() as cleanup:
         client = redis.Redis(port=server.port)
-        client.set("k", "v")
+        client.set("k", bytes(IN_PROCESS_BYTES + 1))
         pid = client.info("server")["process_id"]
         listing = Path(f"/proc/{pid}/task/{pid}/children")
-        client.bgsave()
+        client.save()
+        (replica,) = json.loads(client.execute_command("RESPKV.BACKUP", "STATUS"))["replicas"]
+        backup = cleanup.enter_context(Client(server.port))
+        backup.send_all(f"RESPKV.BACKUP SNAPSHOT 0 {replica['snapshot_index']} 0")
         wait_until(lambda: len(listing.read_text().split()) == 2)  # for fsync and the snapshot
         client.ping()  # the server has finished starting the process
         for child in listing.read_text().split():
