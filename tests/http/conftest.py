@@ -11,13 +11,13 @@ from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def http_standalone(shared_server: ServerProcess) -> Iterator[HttpServer]:
     with HttpServer(shared_server.port) as process:
         yield process
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpServer]:
     directory = tmp_path_factory.mktemp("http-local_cluster")
     with (

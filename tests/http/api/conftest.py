@@ -18,7 +18,7 @@ def run(http: httpx.Client, *argv: object) -> object:
     return http.post("/command", json=argv, auth=ADMIN).json()["result"]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def locked_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     directory, port = tmp_path_factory.mktemp("locked"), listening_port()
     users = directory / "users.acl"
