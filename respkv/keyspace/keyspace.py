@@ -195,8 +195,10 @@ class Keyspace:
             if not self.context.applying:
                 self._budget.trim()
             return self._cache.load(key, self.now_ms if may_bypass else -1)
-        cached.is_used = True
-        self._budget.hits += 1
+        # Otherwise this very command has cached it, in its cost estimate or an earlier lookup.
+        if cached.key is not key or len(key) <= 1:  # the interpreter shares the shortest strings
+            cached.is_used = True
+            self._budget.hits += 1
         return cached
 
     def lookup_any_form(self, key: bytes) -> Value | None:

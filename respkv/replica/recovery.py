@@ -84,8 +84,7 @@ def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:
         raise LogDamaged(
             directory,
             0,
-            f"the log starts after snapshot {state.term}.{state.index} of partition "
-            f"{state.partition}, which is missing",
+            f"the log starts after {state.checkpoint} or {state.name}, which is missing",
         )
     for other in checkpoints(fs, directory, state.partition):
         if other.name != state.name:

@@ -64,3 +64,15 @@ def test_an_idle_node_frees_the_files_of_deleted_data():
         cluster.advance(3)
         for node in cluster.nodes:
             assert not [name for name in node.machine.disk.names("data") if "records-0-" in name]
+
+
+def test_an_idle_node_frees_the_files_of_deleted_large_values():
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        assert leader.call("RPUSH", "list", *map(str, range(17_000))) == 17_000
+        assert leader.call("SAVE") == b"OK"
+        assert int(leader.info("storage")["disk_live_bytes"]) > 100_000
+        assert leader.call("DEL", "list") == 1
+        assert int(leader.info("storage")["disk_live_bytes"]) < 1_000
+        cluster.advance(3)
+        assert not [name for name in leader.machine.disk.names("data") if "value-" in name]

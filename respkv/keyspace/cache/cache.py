@@ -482,6 +482,10 @@ class Cache:
                 self._write(cached)
         return cached is not None
 
+    def attachments(self) -> list[str]:
+        """Return the files that the next checkpoint will keep."""
+        return list(self._attached.values())
+
     def rewrite_attached(self) -> None:
         """Make the next checkpoint keep none of the attachments."""
         for key in list(self._attached):

@@ -9,9 +9,14 @@ def dirty_bytes(keyspace: Keyspace) -> int:
     return sum([database.cache.dirty_bytes() for database in keyspace.databases])
 
 
-def pinned_bytes(keyspace: Keyspace) -> int:
-    """Return the size of the values that stay in memory, which include all attached ones."""
-    return sum([database.cache.pinned_bytes for database in keyspace.databases])
+def detached_bytes(keyspace: Keyspace) -> int:
+    """Estimate the size of the attachments whose values were deleted, and not merely changed."""
+    store = keyspace.backing.store
+    if store is None or not store.attachments:
+        return 0
+    kept = {name for database in keyspace.databases for name in database.cache.attachments()}
+    size = sum([size for name, size in store.attachments.items() if name not in kept])
+    return size and max(size - dirty_bytes(keyspace), 0)
 
 
 def rewrite_record(keyspace: Keyspace, table: Table, position: int) -> bool:

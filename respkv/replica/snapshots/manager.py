@@ -11,6 +11,7 @@ from respkv.consensus.raft import LEADER
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
+from respkv.keyspace.snapshots.unsaved import detached_bytes
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import SnapshotName, all_names, snapshot_name
 from respkv.log.spares import is_disk_full
@@ -105,7 +106,8 @@ class SnapshotManager:
     def live_bytes(self) -> int:
         """Return the size of the partition's data on disk."""
         records = sum([table.live_bytes for table in self._replica.keyspace.tables()])
-        return records + sum(self._replica.store.attachments.values())
+        attached = sum(self._replica.store.attachments.values())
+        return records + attached - detached_bytes(self._replica.keyspace)
 
     def _load(self, state: SnapshotName, loading: Callable[[Backing], Work[None]]) -> None:
         """Run work that reads a saved state, and may give the replica a new keyspace."""

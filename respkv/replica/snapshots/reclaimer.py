@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.keyspace.snapshots.unsaved import pinned_bytes
+from respkv.keyspace.snapshots.unsaved import detached_bytes, dirty_bytes
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
@@ -11,6 +11,7 @@ from respkv.storage.compaction import GOAL_RATIO, START_RATIO, compacting, needs
 from respkv.storage.damage import is_shortage
 
 CHECK_TICKS: Final = 5
+IDLE_CHECKS: Final = 10  # after this many without an entry, any freed space is worth a checkpoint
 SNAPSHOT_KEPT_MS: Final = 60_000  # after its last use, beside a checkpoint of the same state
 SNAPSHOT_KEPT_LOW_MS: Final = 1_000  # while disk space is low
 # When compaction starts and ends while disk space is low, and while writes are refused.
@@ -32,6 +33,7 @@ class Reclaimer:
         self._checkpointer = checkpointer
         self._ticks = replica.partition  # the partitions of a node take turns
         self._checked_index = -1
+        self._idle_checks = 0
         self._attempt = (0, 0, 0.0)  # of the last compaction: dead bytes, room and goal
         self._checked_tables = replica.keyspace.tables()
         self._flushed_index = self._flushed_ms = 0  # when the last flush was noticed
@@ -60,8 +62,7 @@ class Reclaimer:
         """Return the space that a compaction and a checkpoint could free, at most."""
         store, keyspace = self._replica.store, self._replica.keyspace
         live = sum([table.live_bytes for table in keyspace.tables()])
-        detached = max(sum(store.attachments.values()) - pinned_bytes(keyspace), 0)
-        return store.records.total_bytes - live + store.retired_bytes + detached
+        return store.records.total_bytes - live + store.retired_bytes + detached_bytes(keyspace)
 
     def _compact(self) -> None:
         replica, store, storage = self._replica, self._replica.store, self._replica.runtime.storage
@@ -99,22 +100,26 @@ class Reclaimer:
         replica, saved, checkpointer = self._replica, self._saved, self._checkpointer
         is_idle = replica.applied_index == self._checked_index
         self._checked_index = replica.applied_index
+        self._idle_checks = self._idle_checks + 1 if is_idle else 0
         if self._keeps_flushed_data():
             return
         if checkpointer.job.is_running or (checkpointer.keeps_snapshots and not is_idle):
             return
-        allowed = (
-            0
-            if is_idle or replica.runtime.storage.is_low
-            else RETIRED_BYTES_MAX + checkpointer.rewritten_bytes
-        )
-        is_full = bool(replica.refusals.all_writes)  # deleted attachments count too, then
+        freed = replica.store.retired_bytes + detached_bytes(replica.keyspace)
         if (
-            is_full
-            or replica.store.retired_bytes > allowed
+            replica.refusals.all_writes
+            or (freed and freed > self._checkpoint_cost())
             or (saved.base.index and not saved.has_checkpoint(saved.base))
         ):
             checkpointer.frees_space = True
+
+    def _checkpoint_cost(self) -> int:
+        """Return how many bytes an extra checkpoint must free."""
+        if self._idle_checks >= IDLE_CHECKS or self._replica.runtime.storage.is_low:
+            return 0
+        if self._idle_checks:
+            return dirty_bytes(self._replica.keyspace)
+        return RETIRED_BYTES_MAX + self._checkpointer.rewritten_bytes
 
     def _keeps_flushed_data(self) -> bool:
         """Return whether the last checkpoint precedes a recent flush, and its space is not needed."""

@@ -53,6 +53,12 @@ def test_only_reads_of_records_are_misses(client):
     assert client.info()["cache_hit_rate"] == pytest.approx(0.5, abs=0.05)
 
 
+def test_a_write_to_an_uncached_key_is_no_hit(client):
+    client.config_resetstat()
+    client.delete(*range(KEYS))
+    assert client.info()["cache_hit_rate"] < 0.1
+
+
 def test_a_large_collection_is_pinned(client):
     assert client.info()["cache_pinned_bytes"] == 0
     client.hset("hash", mapping=dict.fromkeys(range(KEYS), VALUE))
