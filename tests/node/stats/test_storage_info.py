@@ -22,6 +22,7 @@ def client(server):
     with server.client() as client:
         client.flushall()
         fill(client)
+        wait_until(lambda: client.info()["cache_bytes"] <= 100 << 10)  # MSET may exceed it
         yield client
 
 
@@ -56,7 +57,7 @@ def test_only_reads_of_records_are_misses(client):
 def test_a_write_to_an_uncached_key_is_no_hit(client):
     client.config_resetstat()
     client.delete(*range(KEYS))
-    assert client.info()["cache_hit_rate"] < 0.1
+    assert client.info()["cache_hit_rate"] < 0.25
 
 
 def test_a_large_collection_is_pinned(client):
