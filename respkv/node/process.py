@@ -35,6 +35,7 @@ from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.timeouts import close_due
 from respkv.node.host.http_process import HttpProcess
+from respkv.node.host.huge_pages import keep_using_huge_pages
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
@@ -284,6 +285,7 @@ class Process:
         self.spawn(self._supervisor.extend_startup_timeout())
         self.spawn(self._http.run())
         self.spawn(self._maintain_backups())
+        self.spawn(keep_using_huge_pages())
         self.spawn(self.node.certificates.watch())
         serving = asyncio.create_task(self._load_and_tick(opening))
         stopping = asyncio.create_task(self._stopping.wait())

@@ -5,6 +5,7 @@ import errno
 import fcntl
 import locale
 import os
+import re
 import resource
 import signal
 import subprocess
@@ -19,6 +20,12 @@ from typing import Any, Final
 from respkv.system.posix import Posix
 
 _PR_SET_PDEATHSIG: Final = 1
+_MADV_COLLAPSE: Final = 25  # since Linux 6.1
+_HUGE_PAGE_KB: Final = 2_048
+_DENSE: Final = 0.8  # the resident share of a mapping; huge pages would fill its holes
+_ANONYMOUS_MAPPING: Final = re.compile(
+    rb"^(\w+)-\w+ rw-p 0+ 00:00 0 .*\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)", re.MULTILINE
+)
 _UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EPERM)
 _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
 
@@ -105,6 +112,19 @@ class Linux(Posix):
                 return file.read(64).strip()
         except OSError:
             return b""
+
+    def use_huge_pages(self) -> None:
+        with suppress(OSError):
+            with open("/sys/kernel/mm/transparent_hugepage/enabled") as setting:
+                if "[never]" in setting.read():  # MADV_COLLAPSE would disregard it
+                    return
+            with open("/proc/self/smaps", "rb", buffering=0) as file:
+                mappings = _ANONYMOUS_MAPPING.findall(file.read())
+            madvise = ctypes.CDLL(None).madvise
+            for start, size_kb, resident_kb in mappings:
+                if int(size_kb) >= _HUGE_PAGE_KB and int(resident_kb) >= _DENSE * int(size_kb):
+                    size = ctypes.c_size_t(int(size_kb) << 10)
+                    madvise(ctypes.c_void_p(int(start, 16)), size, _MADV_COLLAPSE)
 
     def resident_bytes(self) -> int:
         with open("/proc/self/statm", "rb") as file:

@@ -169,6 +169,9 @@ class System(ABC):
         """Return how much memory the machine has; 0: unknown."""
         return 0
 
+    def use_huge_pages(self) -> None:
+        """Move this process's densely used memory to huge pages; the system may ignore this."""
+
     def resident_bytes(self) -> int:
         """Return this process's resident set size; 0: unknown."""
         return 0
