@@ -9,7 +9,6 @@ from respkv.backup.errors import BackupError
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
 from respkv.keyspace.keyspace import Keyspace
-from respkv.log.files import File
 from respkv.log.filesystem import RealFile, RealFileSystem
 from respkv.steps import Result, Steps, complete
 from respkv.storage.compaction import compacting, needs_compaction
@@ -72,10 +71,10 @@ class Scratch:
 
     def _check(self) -> None:
         if self._store.records.is_stalled:
-            failure = self._store.volume.failure
-            why = failure.strerror if failure else os.strerror(errno.ENOSPC)
+            code = self._store.records.stall_errno
+            why = os.strerror(code)
             remedy = "set TMPDIR to a directory with space for twice the largest partition"
-            if failure and failure.errno == errno.EMFILE:
+            if code == errno.EMFILE:
                 remedy = "raise the limit with ulimit -n"
             raise BackupError(
                 f"cannot write the data to temporary files in {scratch_directory()}: {why}; {remedy}"
@@ -93,9 +92,6 @@ class _AnonymousFiles(RealFileSystem):
         if path not in self._files:
             self._files[path] = tempfile.TemporaryFile(dir=scratch_directory())  # noqa: SIM115
         return _BorrowedFile(self._files[path].fileno())
-
-    def is_cached(self, file: File, offset: int, size: int) -> bool:
-        return True  # nothing else waits, so there is no need to prefetch
 
     def remove(self, path: str) -> None:
         if path in self._files:

@@ -139,6 +139,7 @@ class Records:
         self.total_bytes = 0
         self.appended_bytes = 0
         self.is_stalled = False  # the last flush has failed
+        self.stall_errno = 0
         self._file_set = file_set
         self._active: RecordFile | None = None
         self._active_bytes_max = 0
@@ -230,7 +231,7 @@ class Records:
         try:
             file.write()
         except OSError as error:
-            self.is_stalled = True
+            self.is_stalled, self.stall_errno = True, error.errno or 0
             if not is_shortage(error):
                 file.volume.failure = error.with_traceback(None)
 

@@ -9,7 +9,7 @@ from respkv.backup.errors import BackupError
 from respkv.backup.history.cut import cut_at_end, replay
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.log_range import LogRange
-from respkv.backup.scratch import Scratch
+from respkv.backup.scratch import Scratch, scratch_directory
 from respkv.entry import Entry
 from respkv.wire.run import encode_command
 
@@ -56,3 +56,14 @@ def test_a_failed_write_names_the_directory_and_the_way_out(scratch, tmp_path):
             replayed(scratch)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+
+def test_a_lack_of_descriptors_is_not_reported_as_a_full_disk(scratch):
+    scratch_directory()  # the first call opens a file
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        with pytest.raises(BackupError, match="ulimit -n"):
+            replayed(scratch)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
