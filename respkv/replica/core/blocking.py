@@ -5,6 +5,7 @@ a call into the log ahead of later pushes, wherever that call is: blocked (RESPK
 entry that is not applied yet (RESPKV.CANCEL), or in a batch without an entry (it is withdrawn).
 """
 
+from contextlib import suppress
 from functools import partial
 
 from respkv.commands.common.blocking import BlockedReply, unblock_reply
@@ -18,6 +19,7 @@ from respkv.replica.core.base import ReplicaBase, internal_command
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.semantics import CALLER_SEMANTICS
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
@@ -71,7 +73,8 @@ class BlockedClients:
         if replica.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
         if replica.leading_term and replica.keyspace.blocked.claiming:
-            self._wake_claims(replica)
+            with suppress(RecordDamaged):  # the read has begun the repair
+                self._wake_claims(replica)
 
     def _wake_claims(self, replica: ReplicaBase) -> None:
         """Log RESPKV.WAKE where XREADGROUP CLAIM can now be served, unless one is in flight."""

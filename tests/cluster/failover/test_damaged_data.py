@@ -6,6 +6,7 @@ import pytest
 
 from respkv.cluster.topology import METADATA
 from respkv.simulation.host import DIRECTORY
+from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
 DATA = {b"key:%d" % number: b"<value %d>" % number for number in range(40)}
@@ -112,6 +113,16 @@ def test_a_script_cannot_catch_the_damage_and_runs_on_the_next_leader(cluster, r
     script = "redis.call('INCR', 'runs') return {redis.pcall('GET', 'key:7')}"
     assert node.call("EVAL", script, "0") == [VALUE]
     assert_repaired(cluster, leader, {**DATA, b"runs": b"1"})
+
+
+def test_a_blocked_claim_on_a_damaged_stream(cluster):
+    leader = cluster.leader()
+    leader.pipeline("XADD s 1-1 f <entry>", "XGROUP CREATE s g $")
+    with Client(leader.connect()) as blocked:
+        blocked.send_all("XREADGROUP GROUP g c BLOCK 0 CLAIM 100 STREAMS s >")
+        save(cluster)
+        flip(leader, b"<entry>")
+        assert_repaired(cluster, leader)
 
 
 def test_expiry_of_a_damaged_key(cluster):
