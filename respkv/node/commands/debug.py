@@ -26,7 +26,7 @@ from respkv.commands.table import (
     lookup,
 )
 from respkv.config import parsers
-from respkv.errors import CommandError, InvariantViolation, NotAnInteger
+from respkv.errors import CommandError, DataDamaged, InvariantViolation, NotAnInteger
 from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_digest
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
@@ -38,6 +38,7 @@ from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.routing.router import ClusterRouter
 from respkv.scripts.preemption import checkpoint
 from respkv.semantics import POPULATE_SEMANTICS
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import (
     OK,
     BigNumber,
@@ -90,6 +91,8 @@ def _answer(session: Connection, argv: Argv) -> None:
         reply = _reply_to(session, argv)
     except CommandError as error:
         reply = error
+    except RecordDamaged:
+        reply = DataDamaged()
     if reply is not LATER:
         session.node.router.answer(session, reply)
 

@@ -28,7 +28,7 @@ def save(cluster: SimulatedCluster) -> None:
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedReplicatedCluster]:
-    with SimulatedReplicatedCluster() as nodes:
+    with SimulatedReplicatedCluster("--enable-debug-command", "yes") as nodes:
         set_cache(nodes, 0)
         nodes.clients[0].mset(DATA)
         save(nodes)
@@ -237,3 +237,13 @@ def test_cluster_mode_redirects_to_an_intact_replica():
         cluster._wait(lambda: count(node, "damage_repairs"))
         cluster.wait_settled()
         assert node.call("GET", KEY) == VALUE
+
+
+@pytest.mark.parametrize("before", ["PING", "INCR other"])
+def test_debug_of_a_damaged_key_replies_and_the_connection_continues(cluster, before):
+    leader = cluster.leader()
+    flip(leader)
+    _, reply, last = leader.pipeline(before, ("DEBUG", "DIGEST-VALUE", KEY), "PING")
+    assert str(reply).startswith("TRYAGAIN")
+    assert last == b"PONG"
+    assert_repaired(cluster, leader)
