@@ -129,7 +129,9 @@ class Cluster(Machines[SimulatedNode]):
         """
         self._start()
         end = seconds * SECOND
-        self.world.run_until(end - HEAL_SECONDS * SECOND)
+        healing = end - HEAL_SECONDS * SECOND
+        self.poison_entries.until = min(self.poison_entries.until, healing)
+        self.world.run_until(healing)
         self.faults.end()
         self.world.run_until(end - QUIET_SECONDS * SECOND)
         for client in self.clients:

@@ -25,6 +25,7 @@ class PoisonEntryFaults:
     def __init__(self, world: World) -> None:
         self._world = world
         self.one_in = ONE_IN
+        self.until = UNTIL
         self._victims: dict[tuple[int, int, int], set[int]] = {}  # partition, term, index → nodes
         self._last: dict[int, int] = {}  # partition → the highest index applied on any node
 
@@ -37,7 +38,7 @@ class PoisonEntryFaults:
             self._last[partition] = index
             if (
                 len(self._victims) < ENTRIES_MAX
-                and world.now < UNTIL
+                and world.now < self.until
                 and world.rng.below(self.one_in) == 0
             ):
                 world.count("poison entries")
