@@ -30,7 +30,7 @@ class Volume:
         self.buffer_bytes = BUFFER_BYTES  # of records that are written together
         self.unwritten_bytes_max = UNWRITTEN_BYTES_MAX  # of one store, while the disk is full
         self.open_files_max = OPEN_FILES_MAX
-        # A write has failed, and not for lack of space. Appending never raises, so the owner checks.
+        # A sync has failed, or a write for good. Appending never raises, so the owner checks.
         self.failure: OSError | None = None
         self.written_bytes = 0
         self.compactions = 0

@@ -76,3 +76,16 @@ def test_an_idle_node_frees_the_files_of_deleted_large_values():
         assert int(leader.info("storage")["disk_live_bytes"]) < 1_000
         cluster.advance(3)
         assert not [name for name in leader.machine.disk.names("data") if "value-" in name]
+
+
+def test_bgsave_is_accepted_during_an_automatic_checkpoint():
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        write(cluster, leader, 20)
+        leader.hang_disk(0.5)
+        leader.machine.config.set("snapshot-log-bytes", "16kb", "test")
+        cluster.advance(0.2)
+        assert leader.info()["rdb_bgsave_in_progress"] == "1"
+        assert leader.call("BGSAVE") == b"Background saving started"
+        cluster.advance(2)
+        assert leader.info()["rdb_saves"] == "2"

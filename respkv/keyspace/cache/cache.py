@@ -180,7 +180,7 @@ class Cache:
         """Like `find`, for a key that is not cached.
 
         Unless `now_ms` is -1, a string that has not expired by then may be `BYPASSING`. It can only be
-        read, get a deadline, and be passed to `write_through`.
+        read, get or lose a deadline, and be passed to `write_through`.
         """
         if self.is_complete():
             return None

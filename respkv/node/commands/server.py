@@ -40,7 +40,7 @@ from respkv.node.host.config_file import rewrite_config
 from respkv.node.info import info_text, master_of, master_offset, replicas_of
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
-from respkv.node.runtime.snapshot_scheduler import SAVE
+from respkv.node.runtime.snapshot_scheduler import DUE, SAVE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -276,9 +276,10 @@ def bgsave(session: Connection, argv: Argv) -> Reply:
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
     snapshots = session.node.snapshots
-    if snapshots.running and (len(argv) == 1 or snapshots.cause == SAVE):
+    is_busy = snapshots.cause != DUE  # an automatic checkpoint only delays this one
+    if is_busy and (len(argv) == 1 or snapshots.cause == SAVE):
         raise CommandError(b"ERR Background save already in progress")
-    outcome = "scheduled" if snapshots.running else "started"
+    outcome = "scheduled" if is_busy else "started"
     snapshots.start()
     return f"Background saving {outcome}"
 

@@ -71,7 +71,7 @@ class Connection(Dispatcher):
         self._state = RUNNING
         self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
         self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
-        self._read_pause_reasons: set[str] = set()  # why reading is paused: ANSWERS, BACKLOG
+        self._read_pause_reasons: set[str] = set()  # of ANSWERS, BACKLOG and RECORDS
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._has_eof = False  # EOF has arrived, and its handling is deferred

@@ -66,6 +66,7 @@ def test_saves_and_transfers_survive_an_export_that_hangs_and_is_killed(tmp_path
         wait_until(is_exporting)
         os.kill(exports[0], signal.SIGSTOP)
         try:
+            wait_until(lambda: not client.info()["rdb_bgsave_in_progress"])
             client.set("key:0", "new")
             assert client.save()
         finally:
