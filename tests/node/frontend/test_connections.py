@@ -70,7 +70,8 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
                 text = client.execute_command("INFO", *wanted).decode()
             titles = [line for line in text.split("\r\n") if line.startswith("# ")]
             sections.append(
-                {*titles} - {"# Latencystats", "# Respkv", "# Partitions", "# Activity"}
+                {*titles}
+                - {"# Latencystats", "# Respkv", "# Partitions", "# Activity", "# Storage"}
             )
         assert sections[1] == sections[0], wanted
 
