@@ -5,7 +5,7 @@ from respkv.consensus.raft import Raft
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import LogDamaged
 from respkv.log.partition import RecoveredPartition
-from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name
+from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name, snapshots
 from respkv.log.wal import Wal
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
@@ -47,6 +47,11 @@ def recovering_replica(
         backing.close()
         keyspace = Keyspace(databases, backing.another())
         _keep_damaged(file_set, state)
+    else:  # a crash may have prevented or undone their removal
+        volume = file_set.volume
+        for older in snapshots(volume.fs, volume.directory, partition):
+            if older.index < index:
+                volume.fs.remove(volume.path(older.name))
     raft = Raft(
         node_id,
         voters,

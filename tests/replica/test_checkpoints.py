@@ -89,3 +89,14 @@ def test_bgsave_is_accepted_during_an_automatic_checkpoint():
         assert leader.call("BGSAVE") == b"Background saving started"
         cluster.advance(2)
         assert leader.info()["rdb_saves"] == "2"
+
+
+def test_a_restart_removes_an_older_snapshot_that_a_crash_has_left():
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        write(cluster, leader, 3)
+        assert leader.call("SAVE") == b"OK"
+        leader.kill()
+        leader.machine.disk.open("data/snapshot-0-0000000000000001-1", create=True)
+        cluster.start(leader)
+        assert not [name for name in leader.machine.disk.names("data") if "snapshot" in name]
