@@ -6,7 +6,7 @@ from respkv.config.parsers import AutoSize
 from respkv.log.wal import Wal
 
 AUTO_BYTES_MIN: Final = AutoSize().minimum
-CHECKPOINT_BYTES_MIN: Final = 64 << 20  # a restart replays this much in about a second
+CHECKPOINT_BYTES_MIN: Final = 64 << 20  # a restart replays this much in a few seconds
 # Reading or writing some data costs about as much as applying a log of its size.
 LOG_PER_DATA_BYTE: Final = 4
 LOG_PER_REWRITTEN_BYTE: Final = 32  # up to `AUTO_BYTES_MIN`
