@@ -8,7 +8,6 @@ if TYPE_CHECKING:
 
 PAGE_BITS: Final = 10
 PAGE_WORDS: Final = 1 << PAGE_BITS
-PAGE_MASK: Final = PAGE_WORDS - 1
 PAGE_BYTES: Final = 4 * PAGE_WORDS
 PAGES_MAX: Final = 1 << 22
 BLOCK_BITS: Final = 16

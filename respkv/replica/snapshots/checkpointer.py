@@ -254,16 +254,15 @@ class Checkpointer:
     def _is_needed_by_followers(self, index: int) -> bool:
         """Return whether to keep the entries up to `index`, to spare a follower a transfer."""
         raft, storage = self._replica.raft, self._storage
-        matches = {peer: raft.last_index - lag for peer, lag in raft.lags().items()}
-        behind = {peer for peer, match in matches.items() if match < index}
-        lagging = behind.difference(raft.silent_peers())
+        behind = self._followers_behind(index)
+        lagging = behind.keys() - raft.silent_peers()
         if self._is_urgent:
             waited_ms = self._replica.runtime.monotonic_ms() - self._requested_ms
             return bool(lagging) and waited_ms < FOLLOWER_WAIT_MS
         if lagging or self.is_sending:  # loading a large value makes a follower silent
             return storage.waits_for_lagging and not self._is_deletion_stuck()
         # A new leader's match is 0. A follower that is known to need a transfer gains nothing.
-        may_catch_up = any([not 0 < matches[peer] < raft.log.base_index for peer in behind])
+        may_catch_up = any([not 0 < match < raft.log.base_index for match in behind.values()])
         return may_catch_up and storage.waits_for_silent
 
     def watch_size(self) -> None:
@@ -280,8 +279,13 @@ class Checkpointer:
         waited_ms = self._replica.runtime.monotonic_ms() - self._deletion_ms
         if index <= self._saved.base.index or waited_ms < DELETION_WAIT_MS:
             return False
-        behind = {peer for peer, lag in raft.lags().items() if raft.last_index - lag < index}
-        return bool(behind.difference(raft.silent_peers()))
+        return bool(self._followers_behind(index).keys() - raft.silent_peers())
+
+    def _followers_behind(self, index: int) -> dict[int, int]:
+        """Return the match index of each follower that lacks the entry `index`."""
+        raft = self._replica.raft
+        matches = {peer: raft.last_index - lag for peer, lag in raft.lags().items()}
+        return {peer: match for peer, match in matches.items() if match < index}
 
     def record(self, state: SnapshotName, configuration: bytes, then: Callable[[], None]) -> None:
         """Let the log begin after a saved state; call `then` once that is durable."""
