@@ -106,7 +106,7 @@ class FileSystem(Protocol):
         ...
 
     def advise_random(self, file: File) -> None:
-        """Turn readahead off for an open file."""
+        """Turn readahead and access times off for an open file."""
         ...
 
     def share(self, path: str, size: int) -> memoryview:

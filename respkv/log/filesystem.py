@@ -166,7 +166,7 @@ class RealFileSystem:
         return system.read_cached(file.fd, size, offset)
 
     def advise_random(self, file: File) -> None:
-        """Turn readahead off for an open file."""
+        """Turn readahead and access times off for an open file."""
         system.advise_random(file.fd)
 
     def share(self, path: str, size: int) -> memoryview:

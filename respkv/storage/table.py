@@ -31,6 +31,7 @@ FLAGGED: Final = 1 << 31  # in the word of the hash
 HASH_MASK: Final = FLAGGED - 1
 
 LONG_KEY: Final = 255
+PROBED_MAX: Final = 2_048
 _BYTE: Final = tuple([bytes([number]) for number in range(256)])
 
 # SipHash with a secret key, so that clients cannot choose keys that collide. `hash` is the same
@@ -78,6 +79,7 @@ class Table:
         self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
         self._seed: object = seed & _SEED_MASK  # compiled, an int is boxed for each call
+        self._probed: dict[bytes, int] = {}  # hashes from `likely_address`, for `find` and `write`
         self._heads = WordArray()
         self._linked: i64 = 0
         self._buckets: i64 = 1
@@ -106,7 +108,7 @@ class Table:
     def find(self, key: bytes) -> tuple[int, bytes]:
         """Return the position of a key and the body of its record; (-1, b"") if it has none."""
         if self._linked and not self.is_dropped:
-            hashed = self._hash(key)
+            hashed = self._probed_hash(key)
             position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
             while position >= 0:
                 body = self.read(position)
@@ -118,6 +120,10 @@ class Table:
     def likely_address(self, key: bytes) -> int:
         """Return the address of the first record that `find` would read, or 0."""
         hashed = self._hash(key)
+        if len(self._probed) >= PROBED_MAX:
+            self._probed.clear()
+        if len(key) < LONG_KEY:
+            self._probed[key] = hashed
         position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
         return 0 if position < 0 else self.address(position)
 
@@ -131,7 +137,7 @@ class Table:
         self._set_address(position, address)
         flag: i64 = FLAGGED if flagged else 0
         if not old:
-            hashed = self._hash(key)
+            hashed = self._probed_hash(key)
             self.rows.set(row + HASH, hashed | flag)
             self._link(position, hashed)
             self._linked += 1
@@ -245,6 +251,10 @@ class Table:
         third: i64 = digest[2]
         fourth: i64 = digest[3]
         return (first | second << 8 | third << 16 | fourth << 24) & HASH_MASK
+
+    def _probed_hash(self, key: bytes) -> "i64":
+        hashed = self._probed.get(key)
+        return self._hash(key) if hashed is None else hashed
 
     def _bucket(self, hashed: "i64") -> "i64":
         bucket = hashed & self._mask

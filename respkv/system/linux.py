@@ -58,6 +58,7 @@ class Linux(Posix):
     def advise_random(self, fd: int) -> None:
         with suppress(OSError):
             os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
+            fcntl.fcntl(fd, fcntl.F_SETFL, os.O_NOATIME)
 
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)

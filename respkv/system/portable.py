@@ -79,7 +79,7 @@ class System(ABC):
         return data
 
     def advise_random(self, fd: int) -> None:
-        """Turn readahead off for a descriptor; the system may ignore this."""
+        """Turn readahead and access times off for a descriptor; the system may ignore this."""
 
     def drop_page_cache(self, fd: int) -> None:
         """Drop a file's pages from the page cache; the system may ignore this."""
