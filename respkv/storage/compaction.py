@@ -13,8 +13,8 @@ from respkv.storage.store import Store
 from respkv.storage.table import Table
 
 # Bytes in record files for each live byte.
-START_RATIO: Final = 1.65
-GOAL_RATIO: Final = 1.45
+START_RATIO: Final = 1.5
+GOAL_RATIO: Final = 1.38
 SMALL_FILES_MAX: Final = 16  # each restart leaves one
 TALLIED_PER_STEP: Final = 16_384
 STEP_COST: Final = 512 << 10  # see `Table.in_files`; about a millisecond

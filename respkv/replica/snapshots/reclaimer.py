@@ -18,6 +18,8 @@ SNAPSHOT_KEPT_LOW_MS: Final = 1_000  # while disk space is low
 LOW_RATIOS: Final = (1.2, 1.1)
 FULL_RATIOS: Final = (1.02, 1.0)
 RETIRED_BYTES_MAX: Final = 32 << 20  # while entries are applied; more bring a checkpoint forward
+RETIRED_BYTES_MIN: Final = 8 << 20  # these do too, if they are a large share of the files
+RETIRED_SHARE: Final = 8
 FLUSH_UNDO_MS: Final = 600_000  # a checkpoint ends the chance to undo a flush without a backup
 FLUSH_UNDO_FREE_BYTES: Final = 1 << 30
 
@@ -68,6 +70,8 @@ class Reclaimer:
         replica, store, storage = self._replica, self._replica.store, self._replica.runtime.storage
         if not store.records.total_bytes or self.compaction.is_running:
             return
+        if store.retired_bytes and store.is_checkpointing:
+            return  # the copies would add to the files that are about to be deleted
         start, goal = START_RATIO, GOAL_RATIO
         if storage.is_low:
             if storage.compactions_running:
@@ -94,6 +98,8 @@ class Reclaimer:
 
     def _compacted(self) -> None:
         self._replica.runtime.storage.compactions_running -= 1
+        if not (self._saved.is_closed or self._replica.lost_state):
+            self._request_checkpoint()
 
     def _request_checkpoint(self) -> None:
         """Only a checkpoint releases retired files, or the snapshot that the state came from."""
@@ -119,7 +125,8 @@ class Reclaimer:
             return 0
         if self._idle_checks:
             return dirty_bytes(self._replica.keyspace)
-        return RETIRED_BYTES_MAX + self._checkpointer.rewritten_bytes
+        share = self._replica.store.records.total_bytes // RETIRED_SHARE
+        return min(max(share, RETIRED_BYTES_MIN), RETIRED_BYTES_MAX) + self._checkpointer.rewritten_bytes
 
     def _keeps_flushed_data(self) -> bool:
         """Return whether the last checkpoint precedes a recent flush, and its space is not needed."""
