@@ -48,6 +48,7 @@ SEGMENT_BYTES: Final = 16 << 20
 FIRST_SEGMENT_BYTES: Final = 1 << 20  # small, as a new log has no spare and must start quickly
 CACHE_BYTES: Final = 4 << 20  # of committed entries that a node's replicas keep in memory
 _SEGMENT_BYTES_MIN: Final = 2 * FIRST_BATCH_AT
+_BATCH_OVERHEAD: Final[int] = BATCH_HEADER.size + BATCH_ALIGNMENT
 _UNFINISHED: Final = "segment.new"
 _NONE: Final[list[Entry]] = []
 
@@ -242,9 +243,8 @@ class Wal:
             raise OSError(errno.EIO, "an earlier write or sync of the log failed")
         if self._unwritten:
             self._put_batch(stage)
-        size = BATCH_HEADER.size + self._records_bytes + BATCH_ALIGNMENT
-        if self._offset + size > self._file_bytes:
-            self._roll(size)
+        if self._offset + self._batch_bytes() > self._file_bytes:
+            self._roll(self._batch_bytes())
         lsn = self.next_lsn
         for added in self._added:
             self._track_record(added, lsn)
@@ -259,6 +259,14 @@ class Wal:
         self._write_batch(records, count, stage)
         self._sealed = False
         return lsn
+
+    def would_sync(self) -> bool:
+        """Return whether `write` would first sync earlier batches, since their segment is full."""
+        is_full = self._offset + self._batch_bytes() > self._file_bytes
+        return is_full and self.durable_lsn < self.next_lsn - 1
+
+    def _batch_bytes(self) -> int:
+        return _BATCH_OVERHEAD + self._records_bytes
 
     @property
     def sealed(self) -> bool:
@@ -422,7 +430,7 @@ class Wal:
     def _begin_segment(self, number: int, batch_bytes: int) -> None:
         fs, directory = self._fs, self._directory
         records = [record for state in self._partitions.values() for record in state.checkpoint()]
-        overhead = FIRST_BATCH_AT + BATCH_HEADER.size + BATCH_ALIGNMENT
+        overhead = FIRST_BATCH_AT + _BATCH_OVERHEAD
         needed = overhead + sum(map(len, records)) + batch_bytes
         name = segment_name(number)
         path = join(directory, name)

@@ -70,6 +70,7 @@ TICK_SECONDS = 0.1
 STALLED_SECONDS = 0.05  # a tick this late first reads the pending peer messages
 LOADING_SLICE_SECONDS = 0.005
 SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
+NEW_OBJECTS_MAX = 20_000  # collecting this many takes about 5 ms
 COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
 FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
 BACKUP_STATE_SECONDS = 2  # interval at which a changed backup state is written
@@ -536,7 +537,7 @@ class Process:
                 collections_due += 1  # frequent collections have few new objects to scan
             # A collection also scans the lists of streamed replies: 20 ms for a million items.
             waits = self.node.long_replies.is_busy and collections_due < COLLECTIONS_DUE_MAX
-            if collections_due and not waits:
+            if (collections_due or gc.get_count()[0] > NEW_OBJECTS_MAX) and not waits:
                 collections_due = 0
                 gc.collect(1)
             self.node.close_answered()

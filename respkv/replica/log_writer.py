@@ -204,8 +204,8 @@ class LogWriter:
             waiting, self._touched_when_synced = self._touched_when_synced, []
             for replica in waiting:
                 self.touch(replica)
-            if self._has_records or self._collected.messages:
-                self._runtime.request_end_of_turn()
+        if self._in_flight is None and (self._has_records or self._collected.messages):
+            self._runtime.request_end_of_turn()
 
     def _write(self) -> None:
         if self._in_flight is not None:
@@ -216,6 +216,9 @@ class LogWriter:
             if written.messages or written.persisted:
                 self._collected = _Written()
                 self._complete(written)
+            return
+        if not self.wait_for_sync and self._wal.would_sync():
+            self.sync_in_background()  # only writes wait for it, and not the event loop
             return
         try:
             written.lsn = self._wal.write(self.wait_for_sync)
