@@ -317,6 +317,10 @@ class Unblocked(CommandError):
     )
 
 
+class SlotMoved(Unblocked):
+    """A split has moved the keys of a blocked call to another partition."""
+
+
 class ProtocolError(CommandError):
     """The client's input cannot be parsed any further: reply, then close the connection."""
 

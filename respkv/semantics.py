@@ -40,6 +40,7 @@ FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clien
 PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
 POPULATE_SEMANTICS: Final = 6  # RESPKV.POPULATE takes the number of its first key
 RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
+SPLIT_SEMANTICS: Final = 6  # partitions split with RESPKV.SPLIT, and the topology grows
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
 USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user
 CHECKPOINT_SEMANTICS: Final = 6

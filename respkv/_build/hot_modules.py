@@ -46,7 +46,7 @@ OTHERS = {
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("progress", "raft", "read_rounds", "ready"),
     ),
-    "keyspace/": ("blocked", "iteration", "packing", "slots"),
+    "keyspace/": ("blocked", "halves", "iteration", "packing", "slots"),
     "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
     "keyspace/rdb/": ("primitives",),

@@ -14,6 +14,7 @@ from respkv.cluster.replacements import MemberList, joined_node_number
 from respkv.cluster.ring import RingNode, balance_leaders, critical_zone, place, spread
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
+from respkv.keyspace.slots import PARTITIONS_MAX, Layout
 
 METADATA: Final = 1 << 16  # the metadata group's partition number
 METADATA_VOTERS_MAX: Final = 5
@@ -178,6 +179,13 @@ class Topology:
         self.members = members
         self.removed = gone  # permanently removed node id → its replacement's id, or empty
         self.placements = placements
+        self.initial_partitions = self.partitions  # see `Layout`
+        self.wanted_partitions = self.partitions  # leaders split until there are this many
+
+    @property
+    def partitions(self) -> int:
+        """The number of partitions, without a child that a majority has yet to save."""
+        return len(self.placements) - 1
 
     # --- serialization -----------------------------------------------------------------------
 
@@ -198,6 +206,8 @@ class Topology:
                 for partition, each in self.placements.items()
             },
         }
+        if self.wanted_partitions > self.initial_partitions:
+            fields["splits"] = [self.initial_partitions, self.wanted_partitions]
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
@@ -225,7 +235,7 @@ class Topology:
                     "places"
                 ].items()
             }
-            return Topology(
+            topology = Topology(
                 fields["version"],
                 fields["copies"],
                 fields["on_every_node"],
@@ -234,6 +244,9 @@ class Topology:
                 fields["gone"],
                 placements,
             )
+            if "splits" in fields:
+                topology.initial_partitions, topology.wanted_partitions = fields["splits"]
+            return topology
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"invalid topology: {error!r}") from None
 
@@ -405,6 +418,26 @@ class Topology:
         self.replication_factor = replication_factor
         self.rebalance()
 
+    def plan_splits(self, count: int) -> None:
+        """Have the partitions double until there are `count`."""
+        if self.on_every_node:
+            raise refusal("replicated mode has one partition: run respkv cluster shard first")
+        doubled = [self.initial_partitions << times for times in range(PARTITIONS_MAX.bit_length())]
+        reachable = [each for each in doubled if self.partitions <= each <= PARTITIONS_MAX]
+        if count not in reachable:
+            raise refusal(
+                f"{self.partitions} partitions cannot become {count}, since partitions only double: "
+                f"choose one of {', '.join(map(str, reachable))}"
+            )
+        self.wanted_partitions = count
+
+    def record_split(self, voters: list[int]) -> None:
+        """Add the next partition. It follows a move that is planned for its parent."""
+        parent = self.placements[Layout(self.initial_partitions).parent_of(self.partitions)]
+        child = self.placements[self.partitions] = PartitionPlacement(voters, leader=parent.leader)
+        child.set_target(list(parent.target()))
+        self.wanted_partitions = max(self.wanted_partitions, self.partitions)
+
     def rebalance(self, joining: int = 0) -> None:
         """Set each partition's target voters from the ring.
 
@@ -464,7 +497,8 @@ class Topology:
         return left
 
     def cancel(self) -> None:
-        """Cancel all planned moves, including those of draining and leaving nodes."""
+        """Cancel all planned splits and moves, including those of draining and leaving nodes."""
+        self.wanted_partitions = self.partitions
         for record in self.members.values():
             record.state = ACTIVE
         for each in self.placements.values():

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from respkv.config import Config
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import SLOTS, Layout
 from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
@@ -99,10 +99,8 @@ class ClusterView:
         self.preferred: list[int] = [0] * partitions  # the preferred leader of each partition
         # False once this node has given up its leadership on request, until it leads again.
         self.reclaims_leadership = True
-        self.partition_of_slot: list[int] = []
-        for partition in range(partitions):
-            slots = first_slot(partition + 1, partitions) - first_slot(partition, partitions)
-            self.partition_of_slot += [partition] * slots
+        self.layout = Layout(partitions)
+        self.partition_of_slot = self.layout.partition_of_slot()
         self._ranges: list[tuple[int, int, int]] | None = None
 
     # --- updates -----------------------------------------------------------------------------
@@ -123,6 +121,19 @@ class ClusterView:
             self.shown[partition] = leader
         self._ranges = None
         return True
+
+    def grow(self, partitions: int) -> None:
+        """Record the splits up to this count. Until more is known, a child is like its parent."""
+        self.layout = Layout(self.layout.initial, partitions)
+        for child in range(self.partitions, partitions):
+            parent = self.layout.parent_of(child)
+            for column in (self.leaders, self.shown, self.preferred):
+                column.append(column[parent])
+            self.voters.append(self.voters[parent])
+            self.terms.append(0)
+        self.partitions = partitions
+        self.partition_of_slot[:] = self.layout.partition_of_slot()
+        self._ranges = None
 
     def show(self, partition: int, leader: int) -> None:
         """Report a node as leader until one is known: clients reject an incomplete slot map."""
@@ -201,9 +212,9 @@ class ClusterView:
         for number in sorted({*reporters, *self.shown} & set(self.nodes)):
             if number not in self.shown:
                 partition = reporters.index(number)
-                alone[first_slot(partition + 1, self.partitions) - 1] = number
+                alone[self.layout.slots[partition][-1]] = number
             elif followers:
-                alone[first_slot(self.shown.index(number), self.partitions)] = number
+                alone[self.layout.slots[self.shown.index(number)][0]] = number
         rows: list[tuple[int, int, tuple[int, ...]]] = [
             (slot, slot, (number,)) for slot, number in alone.items()
         ]
@@ -240,9 +251,9 @@ class ClusterView:
     def _merged(self, served_by: list[tuple[int, ...]]) -> list[tuple[int, int, tuple[int, ...]]]:
         """Merge adjacent partitions that the same nodes serve into slot ranges."""
         ranges: list[tuple[int, int, tuple[int, ...]]] = []
-        for partition, by in enumerate(served_by):
-            first = first_slot(partition, self.partitions)
-            last = first_slot(partition + 1, self.partitions) - 1
+        for partition in self.layout.in_slot_order:
+            by, slots = served_by[partition], self.layout.slots[partition]
+            first, last = slots[0], slots[-1]
             if not by:
                 continue
             if ranges and ranges[-1][2] == by and ranges[-1][1] == first - 1:
@@ -280,7 +291,7 @@ class ClusterView:
         """Return how many reported slots have no live leader at the moment."""
         return sum(
             [
-                first_slot(partition + 1, self.partitions) - first_slot(partition, self.partitions)
+                len(self.layout.slots[partition])
                 for partition, shown in enumerate(self.shown)
                 if shown in self.nodes and not self.live_leader(partition)
             ]

@@ -8,11 +8,14 @@ from respkv.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
 from respkv.keyspace.cluster_wide.versioned import PUT
 from respkv.keyspace.eviction import evict_keys
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import Layout
+from respkv.keyspace.snapshots.split import begin_split, copy_keys, finish_split
 from respkv.wire.reply import OK
 
 # Keys in the metadata group's keyspace. They are stored on disk, so they must not change.
 VERSION_KEY: Final = b"version"
 TOPOLOGY_KEY: Final = b"register"
+COMMANDS_PER_COPIED_KEY: Final = 4
 
 
 @command(name="RESPKV.SWEEP", arity=2, flags=WRITE | INTERNAL, group="internal")
@@ -79,6 +82,25 @@ def databases(keyspace: Keyspace, argv: Argv) -> str:
     directive of a later start.
     """
     keyspace.resize_databases(int(argv[1]))
+    return OK
+
+
+@command(name="RESPKV.SPLIT", arity=-2, flags=WRITE | INTERNAL, group="internal")
+def split(keyspace: Keyspace, argv: Argv) -> str:
+    """Take a step of a split: BEGIN with the new layout, COPY with a count, ABORT, or FINISH.
+
+    FINISH has the child's voters, after the term whose leader has drained the partition for it.
+    """
+    step, numbers = argv[1], [int(word) for word in argv[2:]]
+    if step == b"BEGIN":
+        begin_split(keyspace, Layout(*numbers))
+    elif step == b"COPY":
+        copy_keys(keyspace, numbers[0])
+        keyspace.context.position += COMMANDS_PER_COPIED_KEY * numbers[0]  # bounds a turn's work
+    elif step == b"ABORT":
+        keyspace.abort_split()
+    elif numbers[0] == keyspace.context.term:
+        finish_split(keyspace, numbers[1:])
     return OK
 
 

@@ -88,8 +88,8 @@ class KeyWalk:
         self._end = min(self._end, last)
 
     def before_drop(self) -> None:
-        """Keep the records of a database that is being flushed, as compaction no longer will."""
-        if self._store is not None:
+        """Keep the records of a database that is being flushed or split, as compaction no longer will."""
+        if self._store is not None and not self._store.is_closed:
             table = self._database.cache.table
             table.kept_files = dict(table.records.files)
             names = [file.name for file in table.kept_files.values()]
@@ -97,7 +97,8 @@ class KeyWalk:
             weakref.finalize(self, self._store.file_set.release, names)
 
     def _check_open(self) -> None:
-        if self._store is not None and self._store.is_closed:
+        has_files = self._database.cache.table.kept_files is not None
+        if self._store is not None and self._store.is_closed and not has_files:
             raise TryAgain
 
     def _visit(self, position: int) -> None:

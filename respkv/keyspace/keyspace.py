@@ -29,6 +29,7 @@ from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
 from respkv.keyspace.database import Database
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
+from respkv.keyspace.halves import SplitState
 from respkv.keyspace.lazyfree import HUGE_BYTES
 from respkv.keyspace.local import LocalState, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessHistory, AccessTracker
@@ -59,6 +60,7 @@ COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters w
 # WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
 # fields, or -1. The deadline is needed because it passes without a change to the counter.
 Watched = tuple[int, bytes, int, int]
+KeySet = set[bytes]  # within the class, `set` is a method
 # Changed values that may accumulate before their memory is re-estimated. A list under constant
 # pushes is then estimated once per thousand pushes, not after each (300 ns of 720).
 UNCOUNTED_MAX: Final = 1_000
@@ -82,7 +84,10 @@ class Keyspace:
         self.context: CommandContext = CommandContext()
         self.node: NodeEnvironment = NodeEnvironment(CommandStats())
         self.local: LocalState = LocalState()
+        self.touched: KeySet | None = None  # collects the keys that entries may have changed
+        self.split_off: Keyspace | None = None  # the child of a split, until it is taken
         # Equal on all replicas:
+        self.split: SplitState = SplitState()
         self.databases: list[Database] = [Database(self.backing) for _ in range(databases)]
         self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
@@ -181,8 +186,11 @@ class Keyspace:
         value = cached.value
         if not self.context.applying:
             self.local.stats.hits += 1
-        elif cached.dirty_in != self._cache.epoch and not isinstance(value, bytes):
-            self._cache.will_change(cached)  # not every handler reports its changes
+        elif not isinstance(value, bytes):  # not every handler reports its changes
+            if cached.dirty_in != self._cache.epoch:
+                self._cache.will_change(cached)
+            if self.touched is not None:
+                self.touched.add(key)
         if self.local.accesses is not None:
             self.local.accesses.touch(
                 self.database.accesses, cached.position, self.context.leader_ms
@@ -358,6 +366,8 @@ class Keyspace:
         self.database.remove(cached)
         if not has_expired or self.context.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
+        elif self.touched is not None:
+            self.touched.add(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
         if self._blocked_keys:
@@ -457,6 +467,8 @@ class Keyspace:
     def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
         """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
         self._cache.will_change(self._cached[key])
+        if self.touched is not None:
+            self.touched.add(key)
         self.local.stats.expired_fields += sum([hash_.remove(field) for field in fields])
         self._uncounted[key] = None
         if self.local.changed is not None:
@@ -602,13 +614,19 @@ class Keyspace:
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
+        replaced.abort_split()
         self.node = replaced.node
         self.local, replaced.local = replaced.local, LocalState()
-        self.track_accesses(self.local.accesses)
         self.local.seen_expired.clear()
         replaced.backing.close()  # first, so that no `KeyWalk` holds files it will not read
         for database in replaced.databases:
             self.local.lazy_free.add_database(database)
+
+    def abort_split(self) -> None:
+        """Discard the halves of an unfinished split, if there are any."""
+        halves, self.split.halves, self.touched = self.split.halves, None, None
+        if halves is not None:
+            halves.discard(self.local.lazy_free)
 
     def tables(self) -> list[Table]:
         """Return the table of each database."""
@@ -754,6 +772,8 @@ class Keyspace:
             self._changed_counter = _crc32(key, self._counter_seed) & COUNTER_MASK
         number = self._changed_counter
         self.counters[number] = self.counters[number] + 1
+        if self.touched is not None:
+            self.touched.add(key)
         if self.watches_writes and not self.is_feed(key):
             self.imports.note_client_write(key)
 

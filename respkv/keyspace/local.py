@@ -3,9 +3,11 @@
 from collections.abc import Callable
 from typing import Any
 
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.slots import Layout
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.semantics import SEMANTICS
 
@@ -25,10 +27,13 @@ class NodeEnvironment:
         self.limits: Limits = Limits()
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
         self.slots_per_partition: int = 0  # 0 except in cluster mode
+        self.layout: Layout | None = None  # as far as the node knows; only in cluster mode
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
         self.users_changed: Callable[[], None] = _ignore
+        # Returns where a split builds the partition with this number; None discards its keys.
+        self.child_backing: Callable[[int], Backing | None] = _ignore
         # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
         self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
         # Receives each command that a script calls; None if there is no MONITOR.

@@ -1,9 +1,10 @@
-"""Maps keys to the 16384 hash slots, by the rule of the Redis Cluster specification."""
+"""Maps keys to the 16384 hash slots, as Redis Cluster does, and slots to partitions."""
 
 from binascii import crc_hqx
 from typing import Final
 
 SLOTS: Final = 16384
+PARTITIONS_MAX: Final = 1024
 _OPEN: Final = 0x7B  # "{"; searching for an int is faster than for bytes
 _CLOSE: Final = 0x7D
 _crc16: Final = crc_hqx  # compiled code would look it up for each key
@@ -21,3 +22,38 @@ def slot_of(key: bytes) -> int:
         if end > start:
             key = key[start:end]
     return _crc16(key, 0) & 16383
+
+
+class Layout:
+    """Which slots each partition has. The number of partitions tells, as they split in turn.
+
+    The `initial` partitions divide the slots evenly. While n partitions double, partition p gives the
+    upper half of its slots to its *child* n + p. So a partition's first slot never changes.
+    """
+
+    def __init__(self, initial: int, count: int = 0) -> None:
+        self.initial = initial
+        self.count = count or initial
+        shares = [(partition, initial) for partition in range(initial)]  # the i-th of n equal ones
+        for child in range(initial, self.count):
+            parent = self.parent_of(child)
+            number, total = shares[parent]
+            shares[parent] = 2 * number, 2 * total
+            shares.append((2 * number + 1, 2 * total))
+        self.slots: list[range] = [
+            range(number * SLOTS // total, (number + 1) * SLOTS // total)
+            for number, total in shares
+        ]
+        starts = sorted([(slots.start, partition) for partition, slots in enumerate(self.slots)])
+        self.in_slot_order: list[int] = [partition for _, partition in starts]
+
+    def parent_of(self, child: int) -> int:
+        """Return the partition whose split has created `child`, or will."""
+        return child - (self.initial << (child // self.initial).bit_length() - 1)
+
+    def partition_of_slot(self) -> list[int]:
+        """Return a new list with the partition of each slot."""
+        found: list[int] = []
+        for partition in self.in_slot_order:
+            found += [partition] * len(self.slots[partition])
+        return found

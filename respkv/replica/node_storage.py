@@ -42,11 +42,19 @@ class NodeStorage:
         )
         self.on_digest_begun: Callable[[int, int], None] = lambda *_: None
         self.on_digest: Callable[[int, int, str], None] = lambda *_: None
+        # Whether a child could still need this partition's log to get its first state.
+        self.is_log_needed: Callable[[int], bool] = lambda _: False
+        self._reserved: dict[int, FileSet] = {}
         self._has_new_format = False
 
     def new_backing(self, partition: int) -> Backing:
         """Return the backing for the first keyspace of a replica."""
-        return Backing(FileSet(self.volume, partition), self.budget)
+        file_set = self._reserved.pop(partition, None) or FileSet(self.volume, partition)
+        return Backing(file_set, self.budget)
+
+    def reserve(self, partition: int) -> FileSet:
+        """Return the files of a replica that is not open yet."""
+        return self._reserved.setdefault(partition, FileSet(self.volume, partition))
 
     def remove_strays(self, partitions: Collection[int]) -> None:
         """At startup, remove the files of partitions that are no longer in the WAL."""

@@ -19,6 +19,7 @@ from respkv.wire.run import Argv, Run
 
 LOOKAHEAD_BYTES: Final = 256 << 10  # of the entries behind one that has to wait
 _SWEEP: Final = b"RESPKV.SWEEP"
+_SPLIT: Final = b"RESPKV.SPLIT"
 _FLUSHES: Final = frozenset((b"FLUSHALL", b"FLUSHDB", b"SWAPDB"))
 
 
@@ -166,6 +167,10 @@ def probe_entry(keyspace: Keyspace, entry: Entry, runs: list[Run]) -> CommandPro
     for argvs, _ in runs:
         if argvs[0][0] == _SWEEP:
             probe.add_sweep(int(argvs[0][1]), max(entry.time_ms, keyspace.now_ms))
+        elif argvs[0][0] == _SPLIT and argvs[0][1] == b"COPY":
+            halves = keyspace.split.halves
+            if halves is not None and halves.source is keyspace.databases[0]:
+                halves.plan_step(int(argvs[0][2]), 4 * LOOKAHEAD_BYTES, probe)
     return probe
 
 
@@ -174,8 +179,8 @@ def look_ahead(probe: CommandProbe, entries: Iterable[Entry]) -> int:
     count = size = 0
     for entry in entries:
         size += len(entry.payload)
-        if size > LOOKAHEAD_BYTES or _SWEEP in entry.payload:  # its keys are not known yet
-            break
+        if size > LOOKAHEAD_BYTES or _SWEEP in entry.payload or _SPLIT in entry.payload:
+            break  # the keys of these commands are not known yet
         probe.add_logged(parse_entry(entry) or [])
         count += 1
     return count

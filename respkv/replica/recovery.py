@@ -10,7 +10,7 @@ from respkv.log.wal import Wal
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
-from respkv.replica.snapshots.saved_states import loading_state
+from respkv.replica.snapshots.saved_states import INHERITED_INDEX, loading_state
 from respkv.steps import Steps, complete
 from respkv.storage.damage import damage_in
 from respkv.storage.manifest import read_manifest
@@ -26,16 +26,19 @@ def recovering_replica(
     node_id: int,
     voters: list[int],
     databases: int,
+    is_child: bool = False,
 ) -> Steps[Replica]:
     """Open the partition's saved state in steps, and return its replica.
 
     The replica reads the entries after the snapshot from disk once they are known to be committed.
     `voters` are the partition's initial voters. If the saved state is missing or corrupt, the
-    replica is marked as damaged, and its `SnapshotManager` repairs it or stops the node.
+    replica is marked as damaged, and its `SnapshotManager` repairs it or stops the node. The child
+    of a split may have none yet, and waits for its parent to replay the split.
     """
     found = wal.recovered.get(partition) or RecoveredPartition(partition)
     index, term = found.snapshot_index, found.snapshot_term
-    state = SnapshotName(snapshot_name(partition, index, term))
+    inherits = is_child and index == INHERITED_INDEX
+    state = SnapshotName(snapshot_name(partition, 0 if inherits else index, term))
     backing = runtime.storage.new_backing(partition)
     assert backing.store is not None
     file_set, damage = backing.store.file_set, None
@@ -66,6 +69,8 @@ def recovering_replica(
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
     replica = Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+    replica.is_child = is_child
+    replica.lost_state = raft.lost_state = inherits
     if damage is not None:
         replica.mark_damaged(damage)
     return replica

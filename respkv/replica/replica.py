@@ -87,6 +87,7 @@ class Replica(WritePath):
         self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
+        self._split_partitions = keyspace.split.partitions  # as last reported to `peers`
         self._probed_index = 0  # the entries up to here need no further probe
         self._entry_wait = PrefetchWait(runtime)
         self._script_wait = PrefetchWait(runtime)
@@ -201,6 +202,8 @@ class Replica(WritePath):
         if self._backpressured:
             self._resume_backpressured()
         self.resolve_unproposed()
+        if self.is_rerouting:
+            self._continue_rerouting()
 
     def _log_expiry(self) -> None:
         if self.keyspace.local.seen_expired:
@@ -354,7 +357,7 @@ class Replica(WritePath):
             self._without_leader_since_ms = self.runtime.monotonic_ms()
             if self._forwarder is not None:
                 self._forwarder.drop_arrived()
-        self.redirects = not leading_term and not self.forwards_writes
+        self.redirects = self.is_rerouting or not (leading_term or self.forwards_writes)
         self._move_reads_to_batch()
         if self.proposals.current.items:
             self._seal_batch()
@@ -426,6 +429,8 @@ class Replica(WritePath):
             or self.lost_state
             or self.proposals.has_older_term
             or self.is_script_running()
+            # An earlier leader may have logged a split, which the router does not know yet.
+            or (self.is_routed and (self.is_rerouting or not self.serving))
         ):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
@@ -528,7 +533,7 @@ class Replica(WritePath):
         while self.applied_index < self.raft.commit_index:
             if self.lost_state or self.awaits_record:
                 return
-            if self.raft.role != LEADER and self.store.records.is_backlogged():
+            if self.raft.role != LEADER and self._is_backlogged():
                 return  # a leader refuses writes instead, and must apply those that free space
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
@@ -560,10 +565,18 @@ class Replica(WritePath):
                     return
                 raise
             marks[APPLIED] = entry.index
+            if self.keyspace.split.partitions != self._split_partitions:
+                self._slots_changed(self.is_draining)
             if self.after_entry is not None:
                 self.after_entry()
             while self._when_applied and self._when_applied[0][0] <= entry.index:
                 self._when_applied.pop(0)[1]()
+
+    def _is_backlogged(self) -> bool:
+        halves = self.keyspace.split.halves
+        if halves is not None and any([each.is_backlogged() for each in halves.records()]):
+            return True
+        return self.store.records.is_backlogged()
 
     def _needs_probe(self, entry: Entry) -> bool:
         """A leader has probed its own commands before it logged them."""
@@ -770,6 +783,8 @@ class Replica(WritePath):
     def _may_yet_be_logged(self) -> bool:
         """Return whether a queued batch may still get an entry, here or from a future leader."""
         raft = self.raft
+        if self.is_rerouting:
+            return False
         if self.leading_term or raft.role == LEADER:
             return True
         if raft.leader_id:
@@ -813,6 +828,30 @@ class Replica(WritePath):
         for client in {*[item[0] for item in items], *[each[0] for each in self._backpressured]}:
             if client is not None:
                 client.close_unknown()
+
+    # --- splits ------------------------------------------------------------------------------
+
+    def waiting_clients(self) -> list[Client]:
+        """Return the clients with commands that have not run yet."""
+        batches = [*self.proposals.sealed, self.proposals.current]
+        items = [item for batch in batches for item in batch.items] + self.read_queue.items()
+        clients = [item[0] for item in items if item[0] is not None]
+        return clients + [each[0] for each in self._backpressured]
+
+    def _slots_changed(self, is_drained: bool) -> None:
+        self._split_partitions = self.keyspace.split.partitions
+        self.draining_term = 0
+        self.peers.slots_changed()
+        if not is_drained and self.waiting_clients():
+            self.is_rerouting = self.redirects = True
+            self._move_reads_to_batch()
+        self.log_writer.touch(self)
+
+    def _continue_rerouting(self) -> None:
+        if self.proposals.current.items:
+            self._seal_batch()
+        if self.is_settled:
+            self.is_rerouting, self.redirects = False, not self.leading_term
 
     # --- snapshots and divergence ------------------------------------------------------------
 
@@ -940,6 +979,8 @@ class Replica(WritePath):
         self.damage, self.poison.may_void = None, True
         self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
         self.lost_state = self.raft.lost_state = False
+        if keyspace.split.partitions != self._split_partitions:
+            self._slots_changed(False)
         self.log_writer.touch(self)
 
     def reload(self) -> None:
@@ -949,6 +990,8 @@ class Replica(WritePath):
             InvariantViolation: the loaded keyspace has a different digest.
         """
         old = self.keyspace
+        if old.split.halves is not None:
+            return  # a dump would lack them
         keyspace = load_state(dump_state(old), old.backing.another())
         if state_digest(keyspace) != state_digest(old):
             raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")

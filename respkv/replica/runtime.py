@@ -88,6 +88,9 @@ class Peers:
         """Report the partition's current leader (0: unknown) and term."""
         raise NotImplementedError
 
+    def slots_changed(self) -> None:
+        """Report that the replica's state now follows another split."""
+
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
         """Return the error that redirects this client's command to the leader (0: unknown)."""
         raise NotImplementedError

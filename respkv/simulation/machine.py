@@ -292,7 +292,7 @@ class Machine(Host):
 
     def on_end_of_turn(self) -> None:
         """Answer clients blocked in WAIT, and enforce the memory limit."""
-        self.member.partitions.end_turn()
+        self.member.end_turn()
         if self.node.memory.limit_bytes:
             self.node.memory.end_turn()
 

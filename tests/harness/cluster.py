@@ -12,8 +12,7 @@ import hiredis
 from respkv.cluster.info_parser import parse_info
 from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.topology import Topology
-from respkv.cluster.view import first_slot
-from respkv.keyspace.slots import slot_of
+from respkv.keyspace.slots import Layout, slot_of
 from respkv.semantics import METADATA_SEMANTICS
 from tests.harness.client import NOT_RUN, Client, Word
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -104,21 +103,23 @@ def preferred_leaders(membership: dict[str, Any]) -> list[tuple[int, str]]:
     else:
         members = [initial_cluster.members[number - 1] for number in initial_cluster.placement()[1]]
     return [
-        (first_slot(partition, initial_cluster.partitions), member.node_id)
-        for partition, member in enumerate(members)
+        (slots.start, member.node_id)
+        for slots, member in zip(
+            Layout(initial_cluster.partitions, len(members)).slots, members, strict=True
+        )
     ]
 
 
 def is_topology_stable(memberships: list[dict[str, Any]]) -> bool:
-    """Return whether these nodes have stored the same topology, with no pending replica move."""
+    """Return whether these nodes have stored the same topology, with no pending split or move."""
     if any(each.get("semantics", 0) < METADATA_SEMANTICS for each in memberships):
         return True  # there is no metadata group until `respkv cluster upgrade`
     stored = {each.get("register") for each in memberships}
     if len(stored) > 1 or not all(stored):
         return False
-    return not any(
-        placement.may_move for placement in Topology.decode(stored.pop()).placements.values()
-    )
+    topology = Topology.decode(stored.pop())
+    is_moving = any(placement.may_move for placement in topology.placements.values())
+    return topology.partitions == topology.wanted_partitions and not is_moving
 
 
 class Cluster(Generic[NodeType]):

@@ -138,6 +138,7 @@ class Cache:
         self.dumped_bytes = 0  # of collections, by the last checkpoint
         self.dirty_count = 0
         self.pending_count = 0
+        self.given_away: set[bytes] = set()  # keys whose values outlive a dropped cache
         self._deadlines = deadlines
         self._evictable: list[CachedKey] = []
         self._pinned: list[CachedKey] = []
@@ -532,4 +533,4 @@ class Cache:
         """Forget any key of a dropped cache that has one, and nothing pending."""
         cached = (self._evictable or self._pinned)[-1]
         self._forget(cached)
-        return cached.value
+        return b"" if cached.key in self.given_away else cached.value

@@ -51,6 +51,14 @@ def first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
         yield from section.dump(keyspace)
 
 
+def inherited_chunks(keyspace: Keyspace) -> Iterator[bytes]:
+    """Return those of the `first_chunks` that the child of a split starts with."""
+    yield _header(keyspace)
+    for section in SECTIONS:
+        if section.is_inherited:
+            yield from section.dump(keyspace)
+
+
 def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack) -> Iterator[bytes]:
     """Like `first_chunks`, while the state changes until `thaw` is closed. Empty chunks are steps."""
     sections = [
@@ -112,6 +120,7 @@ class Section(NamedTuple):
     dump: Callable[[Keyspace], Iterable[bytes]]
     load: Callable[[Keyspace, bytes], None]
     freeze: Callable[[Keyspace, ExitStack], Iterable[bytes]] | None = None
+    is_inherited: bool = True
 
 
 def _dump_clock_offset(keyspace: Keyspace) -> Iterator[bytes]:
@@ -141,6 +150,11 @@ def _load_imports(keyspace: Keyspace, chunk: bytes) -> None:
 def _dump_restore(keyspace: Keyspace) -> Iterator[bytes]:
     if keyspace.restore.run:
         yield keyspace.restore.dump()
+
+
+def _dump_split(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.split.partitions:
+        yield keyspace.split.dump()
 
 
 def _dump_requests(keyspace: Keyspace) -> Iterator[bytes]:
@@ -183,13 +197,19 @@ def _versioned(tag: bytes, state_of: Callable[[Keyspace], VersionedState]) -> Se
 # In the order of their chunks, on which the digest depends. `chunk_format.py` lists all tags.
 SECTIONS: Final = (
     Section(b"O", _dump_clock_offset, _load_clock_offset),
-    Section(b"W", _dump_blocked, lambda keyspace, chunk: keyspace.blocked.load(chunk)),
+    Section(
+        b"W",
+        _dump_blocked,
+        lambda keyspace, chunk: keyspace.blocked.load(chunk),
+        is_inherited=False,
+    ),
     Section(b"I", _dump_imports, _load_imports),
     Section(b"B", _dump_restore, lambda keyspace, chunk: keyspace.restore.load(chunk)),
     Section(b"R", _dump_requests, _load_requests, _freeze_requests),
-    Section(b"E", _dump_feed, _load_feed, _freeze_feed),
+    Section(b"E", _dump_feed, _load_feed, _freeze_feed, is_inherited=False),
     _versioned(b"F", lambda keyspace: keyspace.libraries),
     _versioned(b"U", lambda keyspace: keyspace.users),
     _versioned(b"G", lambda keyspace: keyspace.settings),
+    Section(b"P", _dump_split, lambda keyspace, chunk: keyspace.split.load(chunk)),
 )
 _SECTION_OF_TAG: Final = {section.tag: section for section in SECTIONS}

@@ -63,6 +63,8 @@ from respkv.node.node import Node
 from respkv.node.replicated.broadcast import Broadcaster
 from respkv.node.replicated.failover import ManualFailover
 from respkv.node.routing.router import ClusterRouter
+from respkv.node.split.children import Children
+from respkv.node.split.leader import SplitLeader
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
@@ -92,6 +94,7 @@ class ClusterCoordinator:
     rebalancer: Rebalancer
     metadata: MetadataGroup
     health: HealthMonitor
+    _children: Children
     _failover: ManualFailover  # only in replicated mode
     _settings_sync: SettingsSync
 
@@ -133,6 +136,7 @@ class ClusterCoordinator:
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
         self.partitions = Partitions(self.node, view, self.membership.starts, self._adopt)
+        self.splits = SplitLeader(self.node, self.partitions)
 
     # --- starting ----------------------------------------------------------------------------
 
@@ -157,7 +161,7 @@ class ClusterCoordinator:
             initial_cluster.cluster_id,
             self.membership.node_id,
             len(self.topology.members),
-            initial_cluster.partitions,
+            self.topology.partitions,
             self.topology.replication_factor,
         )
         warn_of_critical_zone(self.topology, self.view.own_number)
@@ -183,6 +187,7 @@ class ClusterCoordinator:
             view.nodes[number] = node_info(member)
         self._first_voters = dict(enumerate(map(list, initial_cluster.placement()[0])))
         self._first_voters[METADATA] = topology.founders
+        view.grow(topology.partitions)
         view.voters, view.preferred = topology.placement()
         for partition, voters in enumerate(view.voters):
             view.show(partition, view.preferred[partition])
@@ -216,6 +221,7 @@ class ClusterCoordinator:
         self.rebalancer = Rebalancer(
             partitions, self.node.runtime, self.membership, self._first_voters
         )
+        self._children = Children(self.node, partitions, self.membership, lambda: self.topology)
         return initial_cluster
 
     def members(self) -> dict[int, Member]:
@@ -325,8 +331,10 @@ class ClusterCoordinator:
                 self._dial(number)
         self.network.replaced = set(self.topology.removed)
         self.view.replication_factor = min(self.topology.replication_factor, len(members))
-        voters, self.view.preferred = self.topology.placement()
-        for partition, shown in enumerate(self.view.shown):
+        count = self.topology.partitions  # the view may know of one more
+        self.partitions.grow(count)
+        voters, self.view.preferred[:count] = self.topology.placement()
+        for partition, shown in enumerate(self.view.shown[:count]):
             if shown not in members:
                 self.view.show(partition, self.view.preferred[partition])
             if partition not in self.partitions.replicas:
@@ -436,6 +444,8 @@ class ClusterCoordinator:
         for partition, placement in self.topology.placements.items():
             if placement.holds(self.view.own_number) or partition in recovered:
                 yield from self.rebalancer.recover(partition)
+        for child in sorted(recovered.keys() - self.topology.placements.keys()):
+            yield from self.rebalancer.recover(child)
         if not (self.node.in_cluster_mode or self.partitions.replicas):
             raise ForeignDirectory(NO_REPLICA.format(node_id=self.membership.node_id))
 
@@ -497,6 +507,8 @@ class ClusterCoordinator:
             self._clocks.tick()
             self.early_replacement.tick()
             self.rebalancer.tick(self.topology)
+            self._children.tick()
+            self.splits.tick(self.topology)
             self._report_replicas()
             self.metadata.tick(self._replica_report)
             self.leadership_transfer.tick(disk_is_stalled)
@@ -505,7 +517,7 @@ class ClusterCoordinator:
     def _report_replicas(self) -> None:
         """Announce changes of the local replicas that the topology does not reflect yet."""
         if self.topology.version:
-            report = self.rebalancer.report(self.topology)
+            report = self.rebalancer.report(self.topology) | self._children.report()
             if report != self._replica_report:
                 self._replica_report = report
                 self._announce()
@@ -513,6 +525,7 @@ class ClusterCoordinator:
     def end_turn(self) -> None:
         """Complete the requests whose conditions this turn has satisfied."""
         self.partitions.end_turn()
+        self.splits.advance()
 
     async def drain(self) -> None:
         """Read what peers sent while this process was suspended, before the next tick counts."""

@@ -117,6 +117,7 @@ class HealthMonitor:
         reachable = {view.own_number, *view.reachable_peers()}
         reaches_all = len(reachable) == len(view.nodes)
         unavailable = set()
+        self._leaderless_ticks += [0] * (view.partitions - len(self._leaderless_ticks))
         for partition in range(view.partitions):
             has_quorum = reaches_all or self._reaches_quorum(partition, reachable)
             # A leader that steps down does not notify the nodes without a replica.

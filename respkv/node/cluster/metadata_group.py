@@ -34,7 +34,7 @@ JOINING_NODE_TICKS: Final = 20  # how long the leader waits to learn of a node t
 
 ARGUMENT_COUNTS: Final = {  # by subcommand
     "ADD": 1, "REPLACE": 2, "REMOVE": 1, "DRAIN": 1, "COPIES": 1, "MOVE": 2, "REBALANCE": 0,
-    "CANCEL": 0,
+    "CANCEL": 0, "PARTITIONS": 1,
 }  # fmt: skip
 
 NO_LEADER: Final = b"TRYAGAIN the metadata group has no known leader, or its leader just changed"
@@ -212,6 +212,7 @@ class MetadataGroup:
         proposal = Topology.decode(before)
         for number, report in self._reports.items():
             _apply_report(proposal, number, report)
+        _record_saved_child(proposal, self._reports)
         proposal.finish_removals()
         proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
@@ -271,6 +272,8 @@ class MetadataGroup:
             return {"from": source_id, **topology.plan()}
         elif subcommand == "REBALANCE":
             topology.rebalance()
+        elif subcommand == "PARTITIONS":
+            topology.plan_splits(_number(args[0]))
         elif subcommand == "CANCEL":
             topology.cancel()
         return topology.plan()
@@ -406,6 +409,14 @@ def _apply_report(topology: Topology, number: int, report: dict[str, Any]) -> No
         )
     for partition, released in report["deleted"].items():
         topology.placements[int(partition)].apply_deletion(number, released)
+
+
+def _record_saved_child(topology: Topology, reports: dict[int, dict[str, Any]]) -> None:
+    """Record the next split once a majority of the child's voters no longer needs the parent's log."""
+    children = [report["child"] for report in reports.values() if "child" in report]
+    saved = [voters for child, *voters in children if child == topology.partitions]
+    if saved and 2 * len(saved) > len(saved[0]):
+        topology.record_split(saved[0])
 
 
 def _encode(joining_nodes: list[Member]) -> bytes:

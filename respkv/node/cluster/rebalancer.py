@@ -49,7 +49,9 @@ class Rebalancer:
         """Advance the reconfiguration of partitions led here, and open or delete local replicas."""
         self._ticks += 1
         for replica in self._partitions.unsettled(topology):
-            self._advance(replica.partition, replica, topology)
+            split = replica.keyspace.split
+            if split.halves is None and split.partitions <= topology.partitions:
+                self._advance(replica.partition, replica, topology)
         if topology is not self._followed:
             self._follow(topology)
 
@@ -108,10 +110,11 @@ class Rebalancer:
     def recover(self, partition: int) -> Steps[None]:
         """Open a replica: recover it from disk, or create an empty one."""
         left = self._membership.deleted_replicas.get(partition)
-        yield from self._partitions.open(partition, self._first_voters[partition], left)
+        yield from self._partitions.open(partition, self._first_voters.get(partition, []), left)
 
     def _open(self, partition: int) -> Steps[None]:
-        yield from self.recover(partition)
+        if partition not in self._partitions.groups:  # a split may have opened it meanwhile
+            yield from self.recover(partition)
         self._busy.discard(partition)
         self._runtime.log_writer.touch(self._partitions.groups[partition])
 

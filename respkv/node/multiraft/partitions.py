@@ -12,12 +12,12 @@ from respkv.cluster.view import ClusterView
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import resolve_logged
 from respkv.consensus.election_timer import TICK_MS
-from respkv.consensus.messages import HEARTBEAT, Message
+from respkv.consensus.messages import HEARTBEAT, VOTE, Message
 from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import PARTITIONS_MAX, SLOTS
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.wait_aof import FSYNC
 from respkv.node.cluster_service import Follower
@@ -85,6 +85,8 @@ class Partitions:
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
+        self.on_split: Callable[[Replica], None] = lambda _: None
+        self._early_votes: dict[int, Message] = {}  # requests for a child that is not open yet
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
         self._paused_nodes: set[int] = set()
@@ -109,6 +111,7 @@ class Partitions:
             runtime.wal, runtime.log_writer, runtime,
             PartitionPeers(self, partition), partition=partition, node_id=self.view.own_number,
             voters=voters if deleted is None else [], databases=config["databases"],
+            is_child=self.view.layout.initial <= partition < METADATA,
         )  # fmt: skip
         if deleted is not None:
             replica.raft.restore_after_removal(
@@ -119,6 +122,8 @@ class Partitions:
         self._update_semantics(replica)
         self.groups[partition] = replica
         if partition != METADATA:
+            replica.is_routed = bool(config["cluster-enabled"])
+            self.grow(max(partition + 1, replica.keyspace.split.partitions))
             self.replicas[partition] = replica
             self._node.tracking.update_watching()
         self.pairs.add(partition, replica.raft)
@@ -161,6 +166,7 @@ class Partitions:
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
             self._node.environment.slots_per_partition = SLOTS // self.view.partitions
+            self._node.environment.layout = self.view.layout
             self.router = ClusterRouter(
                 self.view, self.replicas, self.calls, self._users, self._libraries,
                 self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
@@ -172,6 +178,26 @@ class Partitions:
     def _is_preferred(self, partition: int) -> bool:
         view = self.view
         return partition != METADATA and view.preferred[partition] == view.own_number
+
+    # --- splits ------------------------------------------------------------------------------
+
+    def grow(self, count: int) -> None:
+        """Route to at least `count` partitions, which are known to exist."""
+        if self.view.partitions < count <= PARTITIONS_MAX:
+            self.view.grow(count)
+            self._node.environment.layout = self.view.layout
+
+    def slots_changed(self, partition: int) -> None:
+        """Handle a local replica whose state now follows another split."""
+        replica = self.replicas[partition]
+        self.grow(replica.keyspace.split.partitions)
+        self.on_split(replica)
+        self._node.call_soon(self.retry_held)
+
+    def deliver_early_vote(self, child: int) -> None:
+        """Spare a new child an election timeout, if its candidate was ahead of this node."""
+        if (request := self._early_votes.pop(child, None)) is not None:
+            self.replicas[child].step(request)
 
     # --- running -----------------------------------------------------------------------------
 
@@ -204,14 +230,15 @@ class Partitions:
             self.settings.tick()
         elif self._node.replication_waits:
             self.replicas[0].request_replication_progress()
-        self._retry_held()
+        self.retry_held()
 
     def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
         """Handle a peer's request to change the function libraries, the settings or the ACL."""
         others = {b"FUNCTION": self._libraries, b"RESPKV.CONFIGURE": self.settings}
         others.get(argv[0].upper(), self._users).change(argv, again, client)
 
-    def _retry_held(self) -> None:
+    def retry_held(self) -> None:
+        """Route the commands that wait for a leader again."""
         if self.router is not None:
             self.router.retry_held()
 
@@ -272,9 +299,9 @@ class Partitions:
         self.view.set_leader(partition, leader, term)
         if leader == self.view.own_number:
             self._announce(partition)
-            self._retry_held()
+            self.retry_held()
         elif leader:
-            self._node.call_soon(self._retry_held)
+            self._node.call_soon(self.retry_held)
         if self.router is None:
             self._node.call_soon(self._node.process.on_leader_changed)
         elif leader != self.view.own_number:
@@ -290,8 +317,13 @@ class Partitions:
         """Return the local leaders that can reconfigure now, and are moving or off the topology."""
         found = []
         for partition, replica in self.groups.items():
-            if replica.serving and replica.raft.configuration_is_committed:
-                now, placement = replica.raft.configuration, topology.placements[partition]
+            placement = topology.placements.get(partition)
+            if (
+                placement is not None
+                and replica.serving
+                and replica.raft.configuration_is_committed
+            ):
+                now = replica.raft.configuration
                 is_moving = now.learners or now.outgoing or placement.wanted or placement.others
                 if is_moving or set(now.voters) != set(placement.voters):
                     found.append(replica)
@@ -354,6 +386,8 @@ class Partitions:
                 replica.step(message)
             elif message.kind == HEARTBEAT:
                 self._handle_announcement(partition, message)
+            elif message.kind == VOTE and partition < PARTITIONS_MAX:
+                self._early_votes[partition] = message
             return
         if isinstance(message, PairMessage):
             answer = self.pairs.step(message)
@@ -387,8 +421,9 @@ class Partitions:
         if partition == METADATA:
             self.metadata_leader = heartbeat.sender
             return
+        self.grow(partition + 1)
         self.view.set_leader(partition, heartbeat.sender, heartbeat.term)
-        self._node.call_soon(self._retry_held)
+        self._node.call_soon(self.retry_held)
 
     def peer_state(self, number: int, up: bool) -> None:
         """Handle the opening of a peer's connections, or the closing of the last one."""
@@ -407,7 +442,7 @@ class Partitions:
                 if replica.raft.role == LEADER and not replica.raft.is_member(number):
                     self._announce_to(number, replica)
             self._runtime.request_end_of_turn()
-            self._node.call_soon(self._retry_held)
+            self._node.call_soon(self.retry_held)
         else:
             for replica in self.groups.values():
                 if replica.raft.leader_id == number:
@@ -466,6 +501,10 @@ class PartitionPeers(Peers):
     def leader_changed(self, leader_id: int, term: int) -> None:
         """Redirect clients to this leader from now on."""
         self._partitions.leader_changed(self._partition, leader_id, term)
+
+    def slots_changed(self) -> None:
+        """Route by the replica's new slots from now on."""
+        self._partitions.slots_changed(self._partition)
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
         """Return the error that redirects a client's command to the leader."""

@@ -382,7 +382,8 @@ class ClusterRouter:
 
     def leads(self, key: bytes) -> bool:
         """Return whether this node leads the slot of a key or shard channel."""
-        return self._leading(slot_of(key)) is not None
+        replica = self.replica_of(slot_of(key))
+        return replica is not None and replica.leads
 
     def notifies_for(self, key: bytes) -> bool:
         """Return whether this node publishes a key's events: only its leader does."""
@@ -400,9 +401,9 @@ class ClusterRouter:
         return self.replicas.get(self._partition_of_slot[slot])
 
     def _leading(self, slot: int) -> Replica | None:
-        """Return the local replica that leads a slot, or None."""
+        """Return the local replica that leads a slot and takes commands, or None."""
         replica = self.replicas.get(self._partition_of_slot[slot])
-        return replica if replica is not None and replica.leads else None
+        return replica if replica is not None and replica.takes_commands else None
 
     def _following(self, connection: Session, slot: int) -> Replica | None:
         """Return the local follower that a READONLY client may read a slot from, or None."""

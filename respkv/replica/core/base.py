@@ -60,6 +60,11 @@ class ReplicaBase(LogClient):
         self.leading_term = 0  # the term in which this replica leads; 0 if it does not
         self.forwards_writes = False  # replicated mode: a follower forwards writes to the leader
         self.redirects = True  # clients are redirected to the leader
+        # Cluster mode: commands are routed here by their slots, and a split takes half of those.
+        self.is_routed = False
+        self.is_child = False  # of a split
+        self.draining_term = 0  # while it leads in this term, the router holds new commands
+        self.is_rerouting = False  # the waiting commands were routed before a split: refuse them
         # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
         self.speculative_run: SpeculativeRun | None = None
         self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
@@ -79,6 +84,16 @@ class ReplicaBase(LogClient):
     def leads(self) -> bool:
         """Whether this replica leads its partition; it may not be `serving` yet."""
         return self.leading_term != 0
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether this leader takes no new commands, because its slots are about to change."""
+        return self.leading_term != 0 and self.leading_term == self.draining_term
+
+    @property
+    def takes_commands(self) -> bool:
+        """Whether the router may submit commands to this replica as the leader."""
+        return not self.redirects and self.leading_term not in (0, self.draining_term)
 
     @property
     def serving(self) -> bool:
@@ -220,6 +235,13 @@ class ReplicaBase(LogClient):
         argv = [command.name, *arguments]
         self.proposals.current.log(encode_command(argv))
         self.join_batch(None, command.handler, [argv], LOGGED)
+
+    def log_alone(self, command: Command, *arguments: bytes) -> int:
+        """Like `log_internal`, in a batch of its own, which is not speculative; return its serial."""
+        if self.proposals.current.items or self.proposals.current.is_speculative:
+            self._seal_batch()
+        self.log_internal(command, *arguments)
+        return self._seal_batch().serial - 1
 
     def _seal_batch(self, may_run_scripts: bool = False) -> Batch:
         """Queue the current batch, propose it if possible, and return the new current batch.

@@ -11,7 +11,7 @@ from respkv.wire.reply import NULL_ARRAY, Reply
 
 def was_dropped(reply: Reply) -> bool:
     """Return whether a call was unblocked only because of a new leader or a lost node."""
-    return isinstance(reply, Unblocked) and reply.text == Unblocked.default_text
+    return type(reply) is Unblocked and reply.text == Unblocked.default_text
 
 
 class BlockedClientCall:

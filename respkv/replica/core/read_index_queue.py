@@ -90,10 +90,14 @@ class ReadIndexQueue:
         self._served_inputs, self._served_index = first.inputs, first.read_index
         return self._confirmed.pop(0)
 
-    def pop_all(self) -> list[Item]:
-        """Remove and return all reads, oldest rounds first."""
+    def items(self) -> list[Item]:
+        """Return all reads, oldest rounds first."""
         rounds = self._confirmed + self._open
-        items = [item for round_ in rounds for item in round_.items] + self._unassigned
+        return [item for round_ in rounds for item in round_.items] + self._unassigned
+
+    def pop_all(self) -> list[Item]:
+        """Remove and return all `items`."""
+        items = self.items()
         self._confirmed.clear()
         self._open.clear()
         self._unassigned, self._unassigned_after_serial = [], 0

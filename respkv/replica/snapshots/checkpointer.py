@@ -75,7 +75,12 @@ class Checkpointer:
             and self._replica.runtime.monotonic_ms() >= self._held_until_ms
             and not self.job.is_running
         )
-        return has_reason and self._is_useful() and self._is_possible()
+        return has_reason and self._is_useful() and self._is_possible() and not self._awaits_split()
+
+    def _awaits_split(self) -> bool:
+        replica = self._replica
+        is_copying = replica.keyspace.split.halves is not None
+        return is_copying or self._storage.is_log_needed(replica.partition)
 
     def _is_small(self) -> bool:
         return self._replica.keyspace.used_bytes() <= ALWAYS_DIGESTED_BYTES
@@ -85,7 +90,7 @@ class Checkpointer:
         replica, saved = self._replica, self._saved
         if replica.applied_index != saved.base.index:
             return replica.applied_index > saved.base.index
-        if not saved.base.index or saved.base.index in saved.pinned:
+        if not saved.base.index or saved.is_inherited or saved.base.index in saved.pinned:
             return False
         return (
             self.must_rewrite
@@ -139,6 +144,10 @@ class Checkpointer:
                 self._answer_requests(True)
             elif not self._is_possible():
                 self._refuse("its state is being replaced")
+            elif self._awaits_split():
+                self._requested_ms = replica.runtime.monotonic_ms()
+                if not self._is_urgent:
+                    self._answer_requests(True)
             elif not replica.is_ahead:
                 self._begin(follows)
             elif replica.runtime.monotonic_ms() - self._requested_ms > COMMIT_WAIT_MS:
@@ -161,7 +170,7 @@ class Checkpointer:
             then(ok)
 
     def _begin(self, follows: bool) -> None:
-        replica, keyspace = self._replica, self._replica.keyspace
+        replica, keyspace, store = self._replica, self._replica.keyspace, self._replica.store
         name = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
         state = SnapshotName(name)
         is_cheap = self.keeps_snapshots or self._is_small()
@@ -174,9 +183,7 @@ class Checkpointer:
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, is_cheap),
-            lambda: (
-                replica.keyspace is keyspace and not (replica.lost_state or self._saved.is_closed)
-            ),
+            lambda: not (store.is_closed or replica.lost_state or self._saved.is_closed),
             partial(self._ended, state),
         )
         if takes_digest and replica.leads:

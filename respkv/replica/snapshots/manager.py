@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from respkv.consensus.configuration import decode_configuration
+from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import LEADER
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
@@ -27,7 +27,12 @@ from respkv.replica.snapshots.checkpointer import Checkpointer
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.reclaimer import Reclaimer
 from respkv.replica.snapshots.repair import Repair
-from respkv.replica.snapshots.saved_states import SavedStates, loading_state, snapshot_chunks
+from respkv.replica.snapshots.saved_states import (
+    INHERITED_INDEX,
+    SavedStates,
+    loading_state,
+    snapshot_chunks,
+)
 from respkv.replica.snapshots.scrubber import Scrubber
 from respkv.replica.snapshots.transfer_files import IncomingSnapshot, OutgoingSnapshot
 from respkv.steps import Steps, Work
@@ -50,7 +55,9 @@ class SnapshotManager:
         self.transfers = 0  # snapshots that this replica has begun to send
         self.rate_limiter = RateLimiter()  # shared by the node's partitions; only for learners
         base = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
-        self.saved = SavedStates(replica.runtime, replica.store.file_set, SnapshotName(base))
+        self.saved = SavedStates(
+            replica.runtime, replica.store.file_set, SnapshotName(base), replica.is_child
+        )
         self.checkpointer = Checkpointer(replica, self.saved)
         self.reclaimer = Reclaimer(replica, self.saved, self.checkpointer)
         self._replica = replica
@@ -92,7 +99,7 @@ class SnapshotManager:
     def remove_all(self) -> None:
         """Free the memory and the files of a partition that has left this node."""
         file_set = self.saved.file_set
-        self._replica.runtime.run_steps(_freeing(self._replica.keyspace))
+        self._replica.runtime.run_steps(freeing(self._replica.keyspace))
         for manifest in file_set.manifests():
             file_set.remove_manifest(manifest)
         path = file_set.volume.path
@@ -109,6 +116,17 @@ class SnapshotManager:
         attached = sum(self._replica.store.attachments.values())
         return records + attached - detached_bytes(self._replica.keyspace)
 
+    def inherit(self, keyspace: Keyspace) -> None:
+        """Give a child its first state, as a snapshot would; again, if it was lost unsaved."""
+        replica, configuration = self._replica, Configuration(keyspace.split.voters, [])
+        state = SnapshotName(snapshot_name(self.partition, INHERITED_INDEX, 1))
+        if replica.raft.install_snapshot(state.index, state.term, keyspace.now_ms, configuration):
+            replica.snapshot_installed(keyspace, state.index, state.term)
+            self.checkpointer.record(state, configuration.encode(), replica.snapshot_recorded)
+        else:
+            replica.poison.halt_before(0)
+            replica.state_rebuilt(keyspace, state.index, state.term)
+
     def _load(self, state: SnapshotName, loading: Callable[[Backing], Work[None]]) -> None:
         """Run work that reads a saved state, and may give the replica a new keyspace."""
         backing = self._replica.keyspace.backing.another()
@@ -124,7 +142,10 @@ class SnapshotManager:
     def _rebuild_if_lost(self) -> None:
         replica = self._replica
         if replica.lost_state and not (
-            replica.is_diverged or self._loading.is_running or self.checkpointer.job.is_running
+            replica.is_diverged
+            or self.saved.is_inherited
+            or self._loading.is_running
+            or self.checkpointer.job.is_running
         ):
             self._load(self.saved.base, partial(self._rebuilding, self.saved.base))
 
@@ -199,7 +220,7 @@ class SnapshotManager:
         for peer in list(self._waiting_peers):
             if raft.role != LEADER or not raft.is_member(peer) or peer in self._senders:
                 del self._waiting_peers[peer]
-            elif state.index < raft.log.base_index:
+            elif state.index < raft.log.base_index or self.saved.is_inherited:
                 self.checkpointer.is_wanted = True  # a sole voter discards applied entries
             elif peer in raft.silent_peers() or self._is_exporting or self.scrubber.is_urgent:
                 continue
@@ -350,7 +371,7 @@ class SnapshotManager:
             )
         ):
             self._acknowledge(chunk, chunk.size, done=False)
-            yield from _freeing(keyspace)
+            yield from freeing(keyspace)
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
@@ -382,7 +403,7 @@ class SnapshotManager:
         )
 
 
-def _freeing(keyspace: Keyspace) -> Steps[None]:
+def freeing(keyspace: Keyspace) -> Steps[None]:
     """Release a keyspace's files now, and return the steps that free its memory."""
     empty = Keyspace(1)
     empty.inherit_from(keyspace)

@@ -43,9 +43,10 @@ class Reclaimer:
     def tick(self) -> None:
         """Start the work that is due."""
         self.delete_obsolete()
-        records = self._replica.store.records
-        if records.is_stalled and records.flush():
-            self._replica.log_writer.touch(self._replica)  # it may have stopped applying
+        halves = self._replica.keyspace.split.halves
+        for records in [self._replica.store.records, *(halves.records() if halves else ())]:
+            if records.is_stalled and records.flush():
+                self._replica.log_writer.touch(self._replica)  # it may have stopped applying
         self.compaction.wake()
         self._ticks += 1
         if self._ticks % CHECK_TICKS == 0 and not self._replica.lost_state:
@@ -126,7 +127,10 @@ class Reclaimer:
         if self._idle_checks:
             return dirty_bytes(self._replica.keyspace)
         share = self._replica.store.records.total_bytes // RETIRED_SHARE
-        return min(max(share, RETIRED_BYTES_MIN), RETIRED_BYTES_MAX) + self._checkpointer.rewritten_bytes
+        return (
+            min(max(share, RETIRED_BYTES_MIN), RETIRED_BYTES_MAX)
+            + self._checkpointer.rewritten_bytes
+        )
 
     def _keeps_flushed_data(self) -> bool:
         """Return whether the last checkpoint precedes a recent flush, and its space is not needed."""

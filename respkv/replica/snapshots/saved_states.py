@@ -24,6 +24,7 @@ from respkv.storage.volume import FileSet
 
 logger = logging.getLogger("respkv")
 
+INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 IN_PROCESS_BYTES: Final = 4 << 20  # exporting a smaller checkpoint costs less than a process does
 
 
@@ -57,7 +58,9 @@ def snapshot_chunks(backing: Backing, state: SnapshotName) -> Iterator[bytes]:
 class SavedStates:
     """Exports a replica's checkpoints, and removes the states that it no longer needs."""
 
-    def __init__(self, runtime: Runtime, file_set: FileSet, base: SnapshotName) -> None:
+    def __init__(
+        self, runtime: Runtime, file_set: FileSet, base: SnapshotName, is_child: bool
+    ) -> None:
         self.base = base  # the log begins after it, once the WAL's record of that is durable
         self.durable_index = base.index  # of the last such record that is
         self.pinned: list[int] = []  # the indexes of the states that are being read
@@ -71,6 +74,12 @@ class SavedStates:
         self._exports: deque[tuple[SnapshotName, bool, Callable[[str], None]]] = deque()
         self._digest: str | None = None  # of the running export; "" if it has failed
         self._has_child = False
+        self._is_split_off = is_child
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the base is the state that only the parent's log can produce."""
+        return self._is_split_off and self.base.index == INHERITED_INDEX
 
     def has_checkpoint(self, state: SnapshotName) -> bool:
         """Return whether a state exists as a checkpoint."""

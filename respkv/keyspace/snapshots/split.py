@@ -1,0 +1,77 @@
+"""The logged steps that divide a keyspace in two. One that does not fit the state does nothing."""
+
+from respkv.errors import SlotMoved
+from respkv.keyspace.database import Database
+from respkv.keyspace.halves import Half, Halves
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import Layout, slot_of
+from respkv.keyspace.snapshots.state import inherited_chunks, load_state
+from respkv.storage.damage import RecordDamaged
+
+
+def split_obstacle(keyspace: Keyspace) -> str:
+    """Return why a keyspace cannot split now; empty if it can."""
+    if keyspace.imports.is_open():
+        return "an import is unfinished"
+    if keyspace.restore.is_open():
+        return "a restore is unfinished"
+    if any([database.size() for database in keyspace.databases[1:]]):
+        return "a database other than 0 has keys"
+    return ""
+
+
+def begin_split(keyspace: Keyspace, layout: Layout) -> None:
+    """Start the split that creates the last partition of `layout`."""
+    if keyspace.split.halves is None and keyspace.split.partitions < layout.count:
+        backing = keyspace.node.child_backing(layout.count - 1)
+        lower, upper = Half(keyspace.backing.another()), None if backing is None else Half(backing)
+        keyspace.split.halves = Halves(keyspace.databases[0], layout, lower, upper)
+        keyspace.touched = set()
+
+
+def copy_keys(keyspace: Keyspace, count: int) -> None:
+    """Bring the halves up to date, and copy `count` more keys."""
+    halves, touched, store = keyspace.split.halves, keyspace.touched, keyspace.backing.store
+    if halves is None or touched is None:
+        return
+    if halves.source is not keyspace.databases[0]:  # it was flushed
+        keyspace.abort_split()
+        begin_split(keyspace, halves.layout)
+        return
+    try:
+        halves.step(touched, count)
+    except RecordDamaged as error:  # the child's files report to no replica yet
+        if store is not None and store.file_set.on_damage is not None:
+            store.file_set.on_damage(error.damage)
+        raise
+    touched.clear()
+
+
+def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
+    """Keep the lower half, and leave the child's state in `Keyspace.split_off`."""
+    copy_keys(keyspace, 0)
+    halves = keyspace.split.halves
+    if halves is None or halves.keys_left() or split_obstacle(keyspace):
+        return
+    halves.move_large_values()
+    keyspace.split.halves = keyspace.touched = None
+    layout, number = halves.layout, halves.layout.count - 1
+    keyspace.split.record(layout.parent_of(number), layout)
+    if halves.upper is not None:
+        child = keyspace.split_off = load_state(inherited_chunks(keyspace), halves.upper.backing)
+        child.split.record(number, layout)
+        child.split.voters = voters
+        _use(child, halves.upper)
+    for call in list(keyspace.blocked.by_id.values()):
+        if slot_of(call.keys[0]) >= halves.first_upper_slot:
+            keyspace.blocked.answer(call, SlotMoved())
+    for database in keyspace.databases:
+        keyspace.local.lazy_free.add_database(database)
+    keyspace.backing.close()
+    _use(keyspace, halves.lower)
+
+
+def _use(keyspace: Keyspace, half: Half) -> None:
+    keyspace.backing = half.backing
+    keyspace.databases = [half.database, *[Database(half.backing) for _ in keyspace.databases[1:]]]
+    keyspace.select(0)

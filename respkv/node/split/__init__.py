@@ -1,0 +1,1 @@
+"""Splits of partitions; see "Splits" in cluster/DESIGN.md."""

@@ -1,0 +1,132 @@
+"""Starts the replicas that splits create, and keeps their parents' logs until they are saved."""
+
+import logging
+from collections.abc import Callable
+from functools import partial
+
+from respkv.cluster.topology import Topology
+from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.keyspace import Keyspace
+from respkv.node.multiraft.cluster_file import Membership
+from respkv.node.multiraft.partitions import Partitions
+from respkv.node.node import Node
+from respkv.replica.replica import Replica
+from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.manager import freeing
+from respkv.replica.snapshots.saved_states import INHERITED_INDEX
+from respkv.steps import finish
+from respkv.storage.volume import FileSet
+
+logger = logging.getLogger("respkv")
+
+
+class Children:
+    """Until its first checkpoint, a child's state exists only as its parent's log."""
+
+    def __init__(
+        self,
+        node: Node,
+        partitions: Partitions,
+        membership: Membership,
+        topology: Callable[[], Topology],
+    ) -> None:
+        self._node = node
+        self._partitions = partitions
+        self._view = partitions.view
+        self._membership = membership
+        self._topology = topology
+        self._starting: list[int] = []  # split off, and not yet given to their replicas
+        self._file_sets: dict[int, FileSet] = {}  # of upper halves, by child
+        self._deletion = Job(node.runtime)
+        node.environment.child_backing = self._backing
+        node.runtime.storage.is_log_needed = self._is_log_needed
+        partitions.on_split = self._parent_split
+
+    def tick(self) -> None:
+        """Save new children, and have the leader's snapshot replace a state that is lost."""
+        for child in self._unsaved():
+            checkpointer = self._partitions.snapshot_managers[child.partition].checkpointer
+            if not child.lost_state:
+                if checkpointer.is_due(is_log_long=True):
+                    checkpointer.save(lambda _: None, is_urgent=True)
+            elif not (child.is_diverged or self._will_inherit(child.partition)):
+                child.mark_diverged()
+        for number, file_set in self._file_sets.items():
+            has_owner = number in self._partitions.replicas
+            if file_set.obsolete and not (has_owner or self._deletion.is_running):
+                self._deletion.start(file_set.deleting(), lambda: True, lambda: None)
+
+    def report(self) -> dict[str, list[int]]:
+        """Return the part of the replica report with a saved child that the topology lacks."""
+        child = self._partitions.replicas.get(self._topology().partitions)
+        if child is None or child.snapshot_index <= INHERITED_INDEX:
+            return {}
+        return {"child": [child.partition, *child.raft.voters]}
+
+    def _unsaved(self) -> list[Replica]:
+        if self._view.partitions == self._view.layout.initial:
+            return []
+        return [
+            each
+            for each in self._partitions.replicas.values()
+            if each.is_child and each.applied_index and each.snapshot_index <= INHERITED_INDEX
+        ]
+
+    def _is_log_needed(self, partition: int) -> bool:
+        unsaved = [*self._starting, *[child.partition for child in self._unsaved()]]
+        unsaved += range(self._topology().partitions, self._view.partitions)
+        return partition in map(self._view.layout.parent_of, unsaved)
+
+    def _will_inherit(self, number: int) -> bool:
+        parent = self._partitions.replicas.get(self._view.layout.parent_of(number))
+        is_behind = parent is not None and parent.keyspace.split.partitions <= number
+        return is_behind or number in self._starting
+
+    def _needs_state(self, number: int) -> bool:
+        if number in self._membership.deleted_replicas:
+            return False
+        child = self._partitions.replicas.get(number)
+        if child is None:
+            placement = self._topology().placements.get(number)
+            return placement is None or placement.holds(self._view.own_number)
+        is_inherited = self._partitions.snapshot_managers[number].saved.is_inherited
+        return not child.applied_index or (child.lost_state and is_inherited)
+
+    def _backing(self, number: int) -> Backing | None:
+        if not self._needs_state(number):
+            return None
+        storage, child = self._node.runtime.storage, self._partitions.replicas.get(number)
+        self._file_sets[number] = storage.reserve(number) if child is None else child.store.file_set
+        return Backing(self._file_sets[number], storage.budget)
+
+    def _parent_split(self, parent: Replica) -> None:
+        keyspace, parent.keyspace.split_off = parent.keyspace.split_off, None
+        checkpointer = self._partitions.snapshot_managers[parent.partition].checkpointer
+        checkpointer.frees_space = True
+        if keyspace is None:
+            return
+        self._starting.append(keyspace.split.partition)
+        parent.raft.broadcast_commit()  # the child's election needs a second replica
+        start = partial(self._start, keyspace, parent)
+        if checkpointer.job.is_running:  # it ends now, and may have frozen values of the child
+            checkpointer.job.when_ended.append(start)
+            checkpointer.job.wake()
+        else:
+            self._node.call_soon(start)
+
+    def _start(self, keyspace: Keyspace, parent: Replica) -> None:
+        number, partitions = keyspace.split.partition, self._partitions
+        self._starting.remove(number)
+        if not (self._view.own_number in keyspace.split.voters and self._needs_state(number)):
+            self._node.runtime.run_steps(freeing(keyspace))
+            return
+        if number not in partitions.replicas:
+            finish(partitions.open(number, [], None))
+        child = partitions.replicas[number]
+        partitions.snapshot_managers[number].inherit(keyspace)
+        if parent.log_clock.is_set:
+            child.log_clock.continue_from(parent.log_clock)
+        logger.info("partition %d has split off partition %d", parent.partition, number)
+        if parent.leads and not child.raft.term:
+            child.raft.campaign()
+        partitions.deliver_early_vote(number)

@@ -1,0 +1,131 @@
+"""The leader of a partition logs its split, one step at a time."""
+
+import logging
+from typing import Final
+
+from respkv.cluster.topology import Topology
+from respkv.keyspace.halves import Halves
+from respkv.keyspace.snapshots.split import split_obstacle
+from respkv.node.multiraft.partitions import Partitions
+from respkv.node.node import Node
+from respkv.node.routing.reply_order import PartitionClient
+from respkv.replica.core.base import internal_command
+from respkv.replica.prefetch import PrefetchWait
+from respkv.replica.replica import Replica
+from respkv.semantics import SPLIT_SEMANTICS
+from respkv.storage.prefetch import Probe
+
+logger = logging.getLogger("respkv")
+
+STEP_KEYS: Final = 400
+STEP_BYTES: Final = 256 << 10
+DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
+
+
+class SplitLeader:
+    """Has one step in flight. All progress is in the log, so the next leader continues."""
+
+    def __init__(self, node: Node, partitions: Partitions) -> None:
+        self.obstacle = ""  # why the next split, which this node would lead, cannot run
+        self._node = node
+        self._partitions = partitions
+        self._command = internal_command(b"RESPKV.SPLIT")
+        self._wait = PrefetchWait(node.runtime)
+        self._parent: Replica | None = None
+        self._serial = 0  # of the batch with the last step
+
+    def tick(self, topology: Topology) -> None:
+        """Begin the split that the topology asks for, and abort any other."""
+        if self._parent is not None and self._parent.is_draining:
+            self.advance()
+            return
+        child, before, self._parent = topology.partitions, self._parent, None
+        is_wanted = child < topology.wanted_partitions
+        parent = self._partitions.view.layout.parent_of(child) if is_wanted else -1
+        obstacle = ""
+        for replica in self._partitions.replicas.values():
+            split = replica.keyspace.split
+            if not replica.serving:
+                continue
+            if replica.partition == parent and split.partitions <= child:
+                obstacle = self._obstacle(replica, topology)
+                self._parent = None if obstacle else replica
+            if split.halves is not None and replica is not self._parent:
+                replica.log_internal(self._command, b"ABORT")
+        if obstacle and obstacle != self.obstacle:
+            logger.info("the split of partition %d waits: %s", parent, obstacle)
+        self.obstacle = obstacle
+        if self._parent is not before:
+            self._serial = 0
+        if self._parent is not None and self._parent.keyspace.split.halves is None:
+            self._log(self._parent, b"BEGIN", topology.initial_partitions, child + 1)
+        self.advance()
+
+    def progress(self) -> tuple[int, int]:
+        """Return how many keys of how many the split that this node leads has copied."""
+        halves = None if self._parent is None else self._parent.keyspace.split.halves
+        if halves is None:
+            return 0, 0
+        return halves.source.size() - halves.keys_left(), halves.source.size()
+
+    def advance(self) -> None:
+        """Log the next step if the last one is applied; call it after each turn."""
+        replica = self._parent
+        if replica is None or not replica.serving or self._serial > replica.proposals.done_serial:
+            return
+        halves = replica.keyspace.split.halves
+        if replica.is_script_running() or replica.lost_state:
+            return
+        if halves is None or halves.keys_left() or not _may_finish(replica):
+            if replica.is_draining:
+                replica.draining_term = 0
+                self._node.call_soon(self._partitions.retry_held)
+            if halves is not None and halves.keys_left():
+                self._copy(replica, halves)
+            return
+        replica.draining_term = replica.leading_term
+        if not any([isinstance(each, PartitionClient) for each in replica.waiting_clients()]):
+            self._log(replica, b"FINISH", replica.leading_term, *replica.raft.voters)
+
+    def _copy(self, replica: Replica, halves: Halves) -> None:
+        if self._wait.is_waiting:
+            return
+        probe, count = Probe(), 0
+        if halves.source is replica.keyspace.databases[0]:
+            count = halves.plan_step(STEP_KEYS, STEP_BYTES, probe)
+        if self._wait.needs_probe():
+            self._wait.begin(probe, self.advance)
+        if not self._wait.is_waiting:
+            self._log(replica, b"COPY", count)
+
+    def _log(self, replica: Replica, step: bytes, *numbers: int) -> None:
+        if self._serial <= replica.proposals.done_serial:
+            self._serial = replica.log_alone(self._command, step, *[b"%d" % n for n in numbers])
+
+    def _obstacle(self, replica: Replica, topology: Topology) -> str:
+        storage, needed = self._node.runtime.storage, 0
+        if replica.raft.semantics < SPLIT_SEMANTICS:
+            return "this node has not learned of the upgrade yet"
+        if replica.keyspace.split.halves is None:
+            if topology.placements[replica.partition].may_move:
+                return "its replicas are moving"
+            manager = self._partitions.snapshot_managers[replica.partition]
+            needed = DISK_PER_LIVE_BYTE * manager.live_bytes()
+        if not _has_plain_voters(replica):
+            return "its replicas are moving"
+        if (
+            replica.refusals.all_writes
+            or storage.volume.fs.free_bytes(storage.volume.directory) < needed
+        ):
+            return "its leader lacks the disk space for a second copy"
+        return split_obstacle(replica.keyspace)
+
+
+def _has_plain_voters(replica: Replica) -> bool:
+    configuration = replica.raft.configuration
+    is_changing = configuration.learners or configuration.outgoing
+    return replica.raft.configuration_is_committed and not is_changing
+
+
+def _may_finish(replica: Replica) -> bool:
+    return _has_plain_voters(replica) and not split_obstacle(replica.keyspace)

@@ -1,0 +1,22 @@
+"""Requests splits of a simulated or real cluster, and waits for them."""
+
+from tests.harness.wait import wait_until
+
+
+def partitions_at(node):
+    return int(node.info("everything")["cluster_partitions"])
+
+
+def request_split(cluster, count):
+    reply = cluster.running()[0].call("RESPKV.MEMBERS", "PARTITIONS", str(count))
+    assert isinstance(reply, bytes), reply
+
+
+def wait_for_split(cluster, count):
+    wait_until(lambda: all(partitions_at(node) == count for node in cluster.running()))
+    cluster.wait_settled()
+
+
+def split(cluster, count):
+    request_split(cluster, count)
+    wait_for_split(cluster, count)
