@@ -22,8 +22,8 @@ INDEX_PER_IMAGE_BYTE: Final = 1.75  # above this, an image replaces the index fi
 class Checkpoint:
     """Creating it fixes the instant. A store has one at a time, until `close`.
 
-    For each key whose value the owner had not written by then, it calls `write` with that value, and
-    before the key moves to another position. Then it runs `committing`.
+    For each key whose value the owner had not written by then, it calls `Table.write_saved` with that
+    value, before the key moves to another position. Then it runs `committing`.
     """
 
     def __init__(self, store: Store, tables: dict[int, Table]) -> None:
@@ -36,7 +36,6 @@ class Checkpoint:
         # A table that has been saved stays in all checkpoints, as its arrays continue their deltas.
         self._tables = {at: each for at, each in tables.items() if each.count or each.rows.number}
         self._counts = {table: table.count for table in self._tables.values()}
-        self._live_bytes = {table: table.live_bytes for table in self._tables.values()}
         arrays = [words for table in self._tables.values() for words in table.arrays()]
         index_bytes = sum(store.indexes.values()) + sum([each.delta_bytes() for each in arrays])
         self._is_image = not 0 < len(store.indexes) < INDEX_FILES_MAX or (
@@ -47,19 +46,10 @@ class Checkpoint:
                 store.last_array = words.number = store.last_array + 1
         self._deltas = {words: words.freeze(self._is_image) for words in arrays}
         for table in self._tables.values():
-            table.delta = self._deltas[table.rows]
+            table.delta, table.saved_bytes = self._deltas[table.rows], table.live_bytes
         self._attachments: dict[str, int] = {}
         self._unwritten: list[tuple[str, Iterable[bytes]]] = []
         self._created: list[str] = []
-
-    def write(
-        self, table: Table, position: int, key: bytes, kind: int, payload: bytes, flagged: bool
-    ) -> None:
-        """Like `Table.write`, for a record that belongs to this checkpoint too."""
-        before = table.live_bytes
-        table.write(position, key, kind, payload, flagged)
-        table.amend(position)
-        self._live_bytes[table] += table.live_bytes - before
 
     def attach(self, chunks: Iterable[bytes]) -> str:
         """Add a file for data that is too large for a record; return its name for `read_file`.
@@ -90,7 +80,7 @@ class Checkpoint:
             self.written_bytes += self._attachments[attachment]
         records = yield from self._syncing_records()
         tables = {
-            str(number): [self._counts[table], self._live_bytes[table]]
+            str(number): [self._counts[table], table.saved_bytes]
             + [words.number for words in table.arrays()]
             for number, table in self._tables.items()
         }

@@ -4,6 +4,7 @@ Both walk the positions downwards, so a key that fills the gap of a removed one 
 """
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import Final
 
 from respkv.steps import PAUSED, Work
@@ -20,6 +21,7 @@ TALLIED_PER_STEP: Final = 16_384
 STEP_COST: Final = 512 << 10  # see `Table.in_files`; about a millisecond
 STEP_COST_MAX: Final = 16 * STEP_COST
 COST_PER_APPENDED_BYTE: Final = 16  # a step grows with the writes since the last, to keep up
+LOADED_BYTES_MAX: Final = 32 << 20  # of a volume; saves a system call for each copied record
 PROBES: Final = 8  # records of a step that are checked for being in the page cache
 
 
@@ -66,7 +68,13 @@ def _compacting(
             victims.append(file)
             excess -= file.size - live[file.slot]
             copied_max -= live[file.slot]
-    yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
+    with ExitStack() as unload:
+        for file in reversed(victims):
+            if live[file.slot] and store.volume.loaded_bytes + file.size <= LOADED_BYTES_MAX:
+                store.volume.loaded_bytes += file.size
+                unload.callback(_unload, file)
+                yield file.load
+        yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
     while store.is_checkpointing:  # it may have the old addresses
         yield PAUSED
     for file in victims:
@@ -74,6 +82,11 @@ def _compacting(
         store.retired_bytes += file.size if file.synced else 0
         store.volume.compacted_bytes += live[file.slot]
     store.volume.compactions += 1
+
+
+def _unload(file: RecordFile) -> None:
+    file.loaded = b""
+    file.volume.loaded_bytes -= file.size
 
 
 def scrubbing(

@@ -60,6 +60,7 @@ class RecordFile:
         self.written = size
         self.synced = size
         self.buffer = bytearray()
+        self.loaded = b""  # its content, while compaction reads much of it
         self.is_condemned = False  # deleted or truncated: compaction saves what can still be read
         self.volume.record_files += 1
         self._fetched_base: int = self.volume.record_files << OFFSET_BITS  # slots are reused
@@ -74,6 +75,8 @@ class RecordFile:
         if offset >= self.written:
             start = offset - self.written
             record = bytes(self.buffer[start : start + size])
+        elif offset + size <= len(self.loaded):
+            record = self.loaded[offset : offset + size]
         elif (fetched := self.volume.fetched.pop(self._fetched_base + offset, None)) is not None:
             record = fetched
             self.volume.fetched_bytes -= size + FETCHED_OVERHEAD_BYTES
@@ -94,7 +97,7 @@ class RecordFile:
     def fetch(self, address: int) -> bool:
         """Keep a record for the next `read`; return False if that would wait for the device."""
         offset, size, volume = int(offset_at(address)), int(size_at(address)), self.volume
-        if offset >= self.written:
+        if offset >= self.written or self.loaded:
             return True
         try:
             record = volume.fs.read_cached(volume.file(self.name), offset, size)
@@ -108,6 +111,11 @@ class RecordFile:
         volume.fetched[self._fetched_base + offset] = record
         volume.fetched_bytes += size + FETCHED_OVERHEAD_BYTES
         return True
+
+    def load(self) -> None:
+        """Read the whole file into `loaded`, on any thread. An error is left to `read`."""
+        with suppress(OSError), closing(self.volume.fs.open(self.volume.path(self.name))) as file:
+            self.loaded = file.read_at(0, self.written)
 
     def is_cold(self, address: int) -> bool:
         """Return whether reading a record would wait for the device."""

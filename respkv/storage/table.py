@@ -78,6 +78,7 @@ class Table:
         self.is_dropped = False  # compaction no longer keeps its records
         self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
+        self.saved_bytes = 0  # `live_bytes` in that checkpoint
         self._seed: object = seed & _SEED_MASK  # compiled, an int is boxed for each call
         self._probed: dict[bytes, int] = {}  # hashes from `likely_address`, for `find` and `write`
         self._heads = WordArray()
@@ -146,9 +147,14 @@ class Table:
         elif self.rows.get(row + HASH) & FLAGGED != flag:
             self.rows.set(row + HASH, self.rows.get(row + HASH) ^ FLAGGED)
 
-    def amend(self, position: int) -> None:
-        """Make a position's current record part of the checkpoint that is being written."""
+    def write_saved(
+        self, position: int, key: bytes, kind: int, payload: bytes, flagged: bool
+    ) -> None:
+        """Like `write`, for a record that also belongs to the checkpoint that is being written."""
         assert self.delta is not None
+        before = self.live_bytes
+        self.write(position, key, kind, payload, flagged)
+        self.saved_bytes += self.live_bytes - before
         for word in range(NEXT):
             self.rows.amend(self.delta, ROW_WORDS * position + word)
 

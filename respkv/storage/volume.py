@@ -39,6 +39,7 @@ class Volume:
         # Records that a probe has read, for the read that follows; see `RecordFile.fetch`.
         self.fetched: dict[int, bytes] = {}
         self.fetched_bytes = 0
+        self.loaded_bytes = 0  # see `RecordFile.loaded`
         self.record_files = 0  # counts the `RecordFile` objects
         self._open: dict[str, File] = {}
 

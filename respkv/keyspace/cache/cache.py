@@ -417,7 +417,7 @@ class Cache:
         if checkpoint is None:
             self.table.write(cached.position, key, kind, payload, is_preloaded)
         else:
-            checkpoint.write(self.table, cached.position, key, kind, payload, is_preloaded)
+            self.table.write_saved(cached.position, key, kind, payload, is_preloaded)
             self.saved_bytes += growth
             self.dumped_bytes += len(payload) if STRING < kind < PACKED else 0
             self.pending_count -= 1
