@@ -45,6 +45,7 @@ from bench.small_values import small_values
 from bench.storage.all_data import all_data
 from bench.storage.one_node import cold_data, many_keys, overwrites
 from bench.storage.rates import cache_rates
+from bench.storage.split import split
 from bench.tools.backup import backup, large_backup
 from bench.tools.migration import large_migration, migration
 from bench.write_scaling import write_scaling
@@ -69,6 +70,7 @@ SCENARIOS = {
     "overwrites": overwrites,
     "cold-data": cold_data,
     "all-data": all_data,
+    "split": split,
     "cache-rates": cache_rates,
     "huge-commands": huge_commands,
     "scripts": scripts,
@@ -189,7 +191,7 @@ def main() -> int:
         type=int,
         nargs="+",
         default=[],
-        help="numbers of keys for many-keys, overwrites, cold-data, all-data and cache-rates",
+        help="numbers of keys for many-keys, overwrites, cold-data, all-data, split and cache-rates",
     )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
