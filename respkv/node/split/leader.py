@@ -19,6 +19,7 @@ logger = logging.getLogger("respkv")
 
 STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
+REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
 
 
@@ -33,6 +34,8 @@ class SplitLeader:
         self._wait = PrefetchWait(node.runtime)
         self._parent: Replica | None = None
         self._serial = 0  # of the batch with the last step
+        self._copy_began_ms = 0  # 0 once the rest after that step has begun
+        self._is_resting = False
 
     def tick(self, topology: Topology) -> None:
         """Begin the split that the topology asks for, and abort any other."""
@@ -88,7 +91,12 @@ class SplitLeader:
             self._log(replica, b"FINISH", replica.leading_term, *replica.raft.voters)
 
     def _copy(self, replica: Replica, halves: Halves) -> None:
-        if self._wait.is_waiting:
+        now_ms = self._node.runtime.monotonic_ms()
+        if self._copy_began_ms:
+            rest_ms = min(now_ms - self._copy_began_ms, REST_MS_MAX)
+            self._copy_began_ms, self._is_resting = 0, True
+            self._node.call_later(rest_ms / 1000, self._end_rest)
+        if self._is_resting or self._wait.is_waiting:
             return
         probe, count = Probe(), 0
         if halves.source is replica.keyspace.databases[0]:
@@ -97,6 +105,11 @@ class SplitLeader:
             self._wait.begin(probe, self.advance)
         if not self._wait.is_waiting:
             self._log(replica, b"COPY", count)
+            self._copy_began_ms = now_ms
+
+    def _end_rest(self) -> None:
+        self._is_resting = False
+        self.advance()
 
     def _log(self, replica: Replica, step: bytes, *numbers: int) -> None:
         if self._serial <= replica.proposals.done_serial:
