@@ -489,11 +489,11 @@ class Wal:
         """Return the names of all segments but the current one, oldest first."""
         return [segment.name for segment in self._segments[:-1]]
 
-    def recycle(self) -> None:
+    def recycle(self, obsolete: list[str] | None = None) -> None:
         """Recycle or delete the oldest segments whose entries are covered by durable snapshots.
 
         On return, the snapshot records written so far are durable, so the caller may also remove
-        older snapshot files.
+        older snapshot files. Deleting takes long, so the caller may collect the names in `obsolete`.
         """
         free = 0
         while free < len(self._segments) - 1 and self._is_covered(self._segments[free]):
@@ -507,8 +507,11 @@ class Wal:
             path = join(self._directory, segment.name)
             if segment.size == self._segment_bytes and self._spares.wanted:
                 self._spares.add(path)
-            else:
+            elif obsolete is None or self.full:
                 self._fs.remove(path)
+            else:
+                obsolete.append(f"segment-{segment.number}.new")
+                self._fs.rename(path, join(self._directory, obsolete[-1]))
         if free:
             del self._segments[:free]
             self._fs.sync_directory(self._directory)

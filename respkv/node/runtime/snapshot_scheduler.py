@@ -104,7 +104,8 @@ class SnapshotScheduler:
         if any([manager.checkpointer.keeps_snapshots for manager in managers]):
             return auto_log_bytes(sum([each.live_bytes() for each in managers]), wal, limit)
         rewritten = sum([manager.checkpointer.rewritten_bytes for manager in managers])
-        return checkpoint_log_bytes(rewritten, wal, limit)
+        dirty = sum([manager.checkpointer.dirty_bytes for manager in managers])
+        return checkpoint_log_bytes(rewritten, dirty, wal, limit)
 
     def _follow_log_size(self, managers: list[SnapshotManager], is_cramped: bool) -> None:
         """Decide how long the log is kept for followers, and when replicas compare digests."""

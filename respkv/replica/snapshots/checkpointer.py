@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint
-from respkv.keyspace.snapshots.unsaved import rewrite_files
+from respkv.keyspace.snapshots.unsaved import dirty_bytes, rewrite_files
 from respkv.log.snapshot import SnapshotName, snapshot_name
 from respkv.log.spares import is_disk_full
 from respkv.replica.replica import Replica
@@ -39,6 +39,7 @@ class Checkpointer:
         self.must_rewrite = False  # the last one is damaged
         self._wants_digest = False
         self.rewritten_bytes = 0  # by the last one; see `KeyspaceCheckpoint.writing`
+        self.dirty_bytes = 0  # in the cache, when the last one began
         self.is_sending = False  # a snapshot, whose receiver will need the log after it
         self._replica = replica
         self._saved = saved
@@ -180,6 +181,7 @@ class Checkpointer:
         self._is_rewriting, self.must_rewrite = self.must_rewrite, False
         if self._is_rewriting:
             rewrite_files(keyspace)
+        self.dirty_bytes = dirty_bytes(keyspace)
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, is_cheap),
@@ -302,7 +304,7 @@ class Checkpointer:
 
         def durable() -> None:
             if state.index > saved.durable_index and not saved.is_closed:
-                replica.log_writer.wal.recycle()
+                replica.log_writer.wal.recycle(None if self._is_urgent else saved.file_set.obsolete)
                 saved.durable_index = replica.snapshot_index = state.index
                 replica.log_writer.touch(replica)  # lets it compact its in-memory log
                 saved.remove_older()

@@ -10,6 +10,7 @@ CHECKPOINT_BYTES_MIN: Final = 64 << 20  # a restart replays this much in a few s
 # Reading or writing some data costs about as much as applying a log of its size.
 LOG_PER_DATA_BYTE: Final = 4
 LOG_PER_REWRITTEN_BYTE: Final = 32  # up to `AUTO_BYTES_MIN`
+LOG_PER_DIRTY_BYTE: Final = 16  # up to twice `CHECKPOINT_BYTES_MIN`
 
 
 def auto_log_bytes(data_bytes: int, wal: Wal, log_bytes_max: int) -> int:
@@ -27,7 +28,10 @@ def auto_log_bytes(data_bytes: int, wal: Wal, log_bytes_max: int) -> int:
     return max(wanted, AUTO_BYTES_MIN)
 
 
-def checkpoint_log_bytes(rewritten_bytes: int, wal: Wal, log_bytes_max: int) -> int:
-    """Return the threshold for checkpoints, of which the last wrote these bytes of collections."""
-    wanted = max(LOG_PER_REWRITTEN_BYTE * rewritten_bytes, CHECKPOINT_BYTES_MIN)
+def checkpoint_log_bytes(
+    rewritten_bytes: int, dirty_bytes: int, wal: Wal, log_bytes_max: int
+) -> int:
+    """Return the threshold for checkpoints, by what the last wrote: collections, and all values."""
+    for_dirty = min(LOG_PER_DIRTY_BYTE * dirty_bytes, 2 * CHECKPOINT_BYTES_MIN)
+    wanted = max(LOG_PER_REWRITTEN_BYTE * rewritten_bytes, for_dirty, CHECKPOINT_BYTES_MIN)
     return min(wanted, auto_log_bytes(rewritten_bytes, wal, log_bytes_max))
