@@ -27,7 +27,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import Layout
 from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS, TRIM_SEMANTICS
 from respkv.wire.reply import OK, Reply
@@ -42,8 +42,7 @@ container("RESPKV.FEED", group="server", flags=_FLAGS | ADMIN, since=NEWER_COMMA
 
 def _check_name(node: NodeEnvironment, argv: Argv) -> None:
     """Check the name before the call is logged: a replay may not know the number of partitions."""
-    slots = node.slots_per_partition
-    if not (argv[2] in _names(slots) if slots else _NAME.fullmatch(argv[2])):
+    if not (argv[2] in _names(node.layout) if node.layout else _NAME.fullmatch(argv[2])):
         raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
 
 
@@ -58,13 +57,13 @@ def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], Handl
 @command(name="RESPKV.FEED|STREAMS", arity=2, flags=_FLAGS | READONLY, group="server")
 def streams(keyspace: Keyspace, argv: Argv) -> Reply:
     """STREAMS: return the stream's name for each partition, whether the feed is on or not."""
-    return _names(keyspace.node.slots_per_partition)
+    return _names(keyspace.node.layout)
 
 
-def _names(slots_per_partition: int) -> list[bytes]:
-    if not slots_per_partition:
+def _names(layout: Layout | None) -> list[bytes]:
+    if layout is None:
         return [FEED_NAME]
-    return [b"%b:{%b}" % (FEED_NAME, tag_of(slot)) for slot in range(0, SLOTS, slots_per_partition)]
+    return [b"%b:{%b}" % (FEED_NAME, tag_of(slots.start)) for slots in layout.slots]
 
 
 @command(name="RESPKV.FEED|HELP", arity=2, flags=_FLAGS | READONLY, group="server")
@@ -128,7 +127,7 @@ def is_trimmed_for_memory(keyspace: Keyspace) -> bool:
     """Return whether the feed is on with the default retention, which maxmemory may shorten."""
     if not keyspace.has_feed or keyspace.node.semantics < TRIM_SEMANTICS:
         return False
-    partitions = SLOTS // (keyspace.node.slots_per_partition or SLOTS)
+    partitions = keyspace.node.layout.count if keyspace.node.layout else 1
     return keyspace.feed.keep == DEFAULT_KEEP // partitions
 
 
