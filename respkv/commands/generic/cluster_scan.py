@@ -1,12 +1,12 @@
 """CLUSTERSCAN: one scan over all partitions, with a cursor that clients route like a key.
 
-A cursor is `0-{tag}-position`. The tag hashes to the first slot that is still to be scanned, and
-the position is a SCAN cursor in that slot's partition. Positions are replicated state, so a scan
-survives a change of the leader.
+A cursor is `split-{tag}-position`. The tag hashes to the first slot that is still to be scanned,
+and the position is a SCAN cursor in that slot's partition. Positions are replicated state, so a
+scan survives a change of the leader. A split changes them, so the cursor names the last one.
 """
 
 import re
-from functools import cache
+from functools import cache, lru_cache
 from itertools import product
 from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
@@ -19,7 +19,7 @@ from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
 from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.keyspace.type_table.table import TYPES
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
@@ -51,8 +51,8 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
 
     It must not even expire a key: a process that replays its transaction may lack `limits`.
     """
-    width = keyspace.node.slots_per_partition
-    if not width:
+    layout, split = keyspace.node.layout, keyspace.split.partitions
+    if layout is None:
         raise ClusterDisabled
     options, given_slot, pattern_slot = _parse_options(argv)
     only = pattern_slot if given_slot is None else given_slot
@@ -67,14 +67,16 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
         raise CommandError(b"ERR Cursor slot mismatch with SLOT argument")
     if only is not None and only != first:
         return [_cursor(only) if only > first else b"0", []]
-    end = first - first % width + width if only is None else first + 1
-    if end - first < width:
+    slots = _slots_around(first, layout.initial, split)  # the node may know of later splits
+    end = slots.stop if only is None else first + 1
+    if end - first < len(slots):
         matches = options.matches or (lambda _: True)
         options.matches = lambda key: first <= slot_of(key) < end and matches(key)
-    # The position in another server's cursor means nothing here.
-    position, stop = scan_range(keyspace, int(found[2]) if found[1] == b"0" else 0, options.count)
+    # A position from before a split, or in another server's cursor, means nothing here.
+    position = int(found[2]) if found[1] == b"%d" % split else 0
+    position, stop = scan_range(keyspace, position, options.count)
     if position:
-        cursor = _cursor(first, position)
+        cursor = _cursor(first, position, split)
     else:
         cursor = _cursor(end) if only is None and end < SLOTS else b"0"
     page = scan_incrementally(keyspace, position, stop, cursor, options)
@@ -100,8 +102,13 @@ def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
     return options, given_slot, pattern_slot
 
 
-def _cursor(slot: int, position: int = 0) -> bytes:
-    return b"0-{%b}-%d" % (tag_of(slot), position)
+@lru_cache
+def _slots_around(slot: int, initial: int, count: int) -> range:
+    return next(slots for slots in Layout(initial, count).slots if slot in slots)
+
+
+def _cursor(slot: int, position: int = 0, split: int = 0) -> bytes:
+    return b"%d-{%b}-%d" % (split, tag_of(slot), position)
 
 
 @cache

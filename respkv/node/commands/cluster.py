@@ -179,7 +179,7 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
 def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
     """Count the keys in the slots that this node leads."""
     view = cluster_of(session).view
-    return slot_stats(session.node.reported_replicas(), view.partitions, argv)
+    return slot_stats(session.node.reported_replicas(), view.layout, argv)
 
 
 def _led_keyspace(session: Connection, cluster: ClusterService, slot: int) -> Keyspace | None:

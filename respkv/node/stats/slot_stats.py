@@ -3,12 +3,11 @@
 from collections import Counter
 from typing import Final, NamedTuple
 
-from respkv.cluster.view import first_slot
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.generic.cluster_scan import parse_slot
 from respkv.errors import BadSubcommand, BadSyntax, CommandError
 from respkv.keyspace.key_walk import KeyWalk
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
 from respkv.wire.reply import Reply, SteppedReply
@@ -23,14 +22,14 @@ class _Query(NamedTuple):
     limit: int = SLOTS
 
 
-def slot_stats(replicas: list[Replica], partitions: int, argv: Argv) -> Reply:
+def slot_stats(replicas: list[Replica], layout: Layout, argv: Argv) -> Reply:
     """Return the reply for these replicas' slots; raise CommandError if `argv` is invalid."""
     query = _parse(argv)
     slots: list[int] = []
     walks = []
     for replica in replicas:
-        start = max(query.slots.start, first_slot(replica.partition, partitions))
-        stop = min(query.slots.stop, first_slot(replica.partition + 1, partitions))
+        start = max(query.slots.start, layout.slots[replica.partition].start)
+        stop = min(query.slots.stop, layout.slots[replica.partition].stop)
         if start < stop:
             slots += range(start, stop)
             walks.append(KeyWalk(replica.keyspace, 0))
