@@ -12,7 +12,13 @@ from typing import Final
 
 from respkv.cluster.addresses import bind_advice, bound_hosts, is_loopback_host
 from respkv.cluster.authentication import OPEN, bootstrap_refusal, join_refusal
-from respkv.cluster.initial_cluster import InitialCluster, Member, peers_digest
+from respkv.cluster.initial_cluster import (
+    COPYSET_PLACEMENT,
+    RING_PLACEMENT,
+    InitialCluster,
+    Member,
+    peers_digest,
+)
 from respkv.cluster.join import FIELDS as JOINED_FIELDS
 from respkv.cluster.join import Answer, JoinClient, JoiningNodes
 from respkv.cluster.ring import partitions_for
@@ -21,7 +27,10 @@ from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links
 from respkv.config import Config
 from respkv.errors import CommandError
-from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.keyspace.slots import PARTITIONS_MAX
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS, SPLIT_SEMANTICS
+
+PARTITIONS_PER_NODE: Final = 2  # more would divide the same writes into more log entries
 
 STATUS: Final = b"STATUS"
 PROPOSE: Final = b"GENESIS"
@@ -143,7 +152,10 @@ class Bootstrapper:
         if problem:
             return [problem]
         held = [status[5] for status in statuses if status[5]]
-        data = held[0] if held else self._propose(statuses).encode()
+        proposal = self._propose(statuses)
+        if proposal.semantics < SPLIT_SEMANTICS and proposal.partitions.bit_count() > 1:
+            return ["cluster-partitions must be a power of two while a node is older than 0.4.0"]
+        data = held[0] if held else proposal.encode()
         for kind in (PROPOSE, CONFIRM):
             answers = yield kind, data
             problems = self._reply_errors(kind, answers)
@@ -306,12 +318,24 @@ class Bootstrapper:
         replication_factor = self._config["cluster-replication-factor"]
         if semantics == DEFAULT_SEMANTICS:  # that release needs all replicas from the start
             replication_factor = min(replication_factor, len(members))
+        configured = self._config["cluster-partitions"]
+        if semantics >= SPLIT_SEMANTICS:
+            version = COPYSET_PLACEMENT
+            partitions = configured or min(PARTITIONS_PER_NODE * len(members), PARTITIONS_MAX)
+        else:
+            version, partitions = RING_PLACEMENT, configured or partitions_for(len(members))
         if databases:  # replicated mode: one partition, on every node
-            return InitialCluster(
-                cluster_id, 1, max(replication_factor, len(members)), members, semantics, databases
-            )
-        partitions = self._config["cluster-partitions"] or partitions_for(len(members))
-        return InitialCluster(cluster_id, partitions, replication_factor, members, semantics)
+            partitions, replication_factor = 1, max(replication_factor, len(members))
+        return InitialCluster(
+            cluster_id,
+            partitions,
+            replication_factor,
+            members,
+            semantics,
+            databases,
+            version,
+            bool(configured),
+        )
 
     # --- replies -----------------------------------------------------------------------------
 

@@ -10,11 +10,16 @@ import json
 from hashlib import blake2b
 from typing import Any
 
-from respkv.cluster.ring import RingNode, place
+from respkv.cluster.copysets import place_copysets
+from respkv.cluster.ring import Placement, RingNode, place
 from respkv.semantics import DEFAULT_SEMANTICS
 
 FORMAT = 1
 REPLICATED_FORMAT = 2  # FORMAT plus the field `databases`
+
+# Placement versions, which are stored
+RING_PLACEMENT = 1  # `ring.place`
+COPYSET_PLACEMENT = 2  # `copysets.place_copysets`
 
 
 class Member:
@@ -51,7 +56,7 @@ class InitialCluster:
 
     `databases` is the database count in replicated mode, and 0 in cluster mode. `semantics` is the
     highest version that all members supported at bootstrap; the version in use may be higher by
-    now.
+    now. `is_count_set` tells that `cluster-partitions` was set; releases before 0.4.0 omit it.
     """
 
     def __init__(
@@ -62,6 +67,8 @@ class InitialCluster:
         members: list[Member],
         semantics: int = DEFAULT_SEMANTICS,
         databases: int = 0,
+        placement_version: int = RING_PLACEMENT,
+        is_count_set: bool = False,
     ) -> None:
         self.cluster_id = cluster_id
         self.partitions = partitions
@@ -69,6 +76,8 @@ class InitialCluster:
         self.members = members
         self.semantics = semantics
         self.databases = databases
+        self.placement_version = placement_version
+        self.is_count_set = is_count_set
         self._placement: tuple[list[tuple[int, ...]], list[int]] | None = None
 
     def encode(self) -> bytes:
@@ -84,6 +93,8 @@ class InitialCluster:
             fields |= {"format": REPLICATED_FORMAT, "databases": self.databases}
         if self.semantics > DEFAULT_SEMANTICS:  # older releases do not know this field
             fields["semantics"] = self.semantics
+        if self.placement_version != RING_PLACEMENT:
+            fields |= {"placement": self.placement_version, "count_set": self.is_count_set}
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
@@ -105,6 +116,8 @@ class InitialCluster:
                 members,
                 fields.get("semantics", DEFAULT_SEMANTICS),
                 fields.get("databases", 0),
+                fields.get("placement", RING_PLACEMENT),
+                fields.get("count_set", False),
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"invalid initial cluster: {error}") from None
@@ -120,7 +133,11 @@ class InitialCluster:
         """Return each partition's voters and preferred leader, as node numbers. Cached."""
         if self._placement is None:
             nodes = [RingNode(member.node_id, member.zone) for member in self.members]
-            placed = place(nodes, self.partitions, self.replication_factor)
+            if self.placement_version == RING_PLACEMENT or self.databases:
+                placed = place(nodes, self.partitions, self.replication_factor)
+            else:
+                empty = Placement([[]] * self.partitions, [""] * self.partitions)
+                placed = place_copysets(nodes, empty, self.replication_factor)
             voters = [tuple(map(self.number_of, ids)) for ids in placed.voters]
             self._placement = voters, [self.number_of(node_id) for node_id in placed.leaders]
         return self._placement

@@ -5,8 +5,12 @@ partition's voters are the next distinct nodes clockwise from its point. They ar
 if nodes have zones, and nodes that already hold their share are skipped (consistent hashing with
 bounded loads, Mirrokni, Thorup and Zadimoghaddam 2017). Tokens are 64-bit numbers because tokens
 hashed straight to the 16,384 slots would be spread unevenly.
+
+`place` serves replicated mode and the clusters of releases before 0.4.0. Others take only their
+leaders from the ring (`copysets.py`).
 """
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
@@ -29,7 +33,7 @@ class RingNode:
 
 
 class Placement:
-    """Each partition's voters in ring order, and its preferred leader."""
+    """Each partition's voters, and its preferred leader."""
 
     def __init__(self, voters: list[list[str]], leaders: list[str]) -> None:
         self.voters = voters
@@ -37,7 +41,7 @@ class Placement:
 
 
 def partitions_for(nodes: int) -> int:
-    """Return how many partitions a new cluster gets: a power of two, fixed from then on."""
+    """Return how many partitions a new cluster gets if a member is older than 0.4.0."""
     for nodes_max, partitions in ((4, 16), (6, 32), (16, 64), (64, 256)):
         if nodes <= nodes_max:
             return partitions
@@ -78,8 +82,8 @@ def spread(nodes: Sequence[RingNode], count: int) -> list[RingNode]:
     seen: Counter[str] = Counter()
     rank_in_zone = {}
     for node in clockwise:
-        rank_in_zone[node] = seen[_zone(node)]
-        seen[_zone(node)] += 1
+        rank_in_zone[node] = seen[zone_of(node)]
+        seen[zone_of(node)] += 1
     chosen = sorted(clockwise, key=rank_in_zone.__getitem__)[:count]
     return [node for node in clockwise if node in chosen]
 
@@ -184,11 +188,11 @@ class _Ring:
         for distinct_zones, bounded in ((True, True), (True, False), (False, True), (False, False)):
             for node in self.clockwise(point):  # usually stops after a few nodes
                 full = load[node.node_id] >= load_max[node.node_id]
-                zones = [_zone(other) for other in chosen]
+                zones = [zone_of(other) for other in chosen]
                 if not (
                     node in chosen
                     or (bounded and full)
-                    or (distinct_zones and _zone(node) in zones)
+                    or (distinct_zones and zone_of(node) in zones)
                 ):
                     chosen.append(node)
                     if len(chosen) == count:
@@ -199,7 +203,8 @@ class _Ring:
         return list(islice(in_order, len(chosen)))
 
 
-def _zone(node: RingNode) -> str:
+def zone_of(node: RingNode) -> str:
+    """Return a node's zone; a node without one is a zone by itself."""
     return node.zone or node.node_id
 
 
@@ -242,6 +247,12 @@ def _leaders(voters: list[list[str]], leaders_max: dict[str, int]) -> list[str]:
 def tokens_of(node: RingNode, relative_weight: float = 1.0) -> list[int]:
     """Return the points of a node's virtual nodes; the weight is relative to the mean."""
     return _tokens(node.node_id, max(1, round(TOKENS_PER_WEIGHT * relative_weight)))
+
+
+def distances_to(node: RingNode, points: list[int]) -> list[int]:
+    """Return how far clockwise the node's next token is from each point."""
+    tokens = sorted(tokens_of(node))
+    return [(tokens[bisect_left(tokens, at) % len(tokens)] - at) % (1 << 64) for at in points]
 
 
 @lru_cache(maxsize=1024)

@@ -9,16 +9,19 @@ import json
 from collections.abc import Callable, Collection
 from typing import Any, Final
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.copysets import place_copysets
+from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
 from respkv.cluster.replacements import MemberList, joined_node_number
-from respkv.cluster.ring import RingNode, balance_leaders, critical_zone, place, spread
+from respkv.cluster.ring import Placement, RingNode, balance_leaders, critical_zone, place, spread
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.slots import PARTITIONS_MAX, Layout
+from respkv.semantics import SPLIT_SEMANTICS
 
 METADATA: Final = 1 << 16  # the metadata group's partition number
 METADATA_VOTERS_MAX: Final = 5
 ZONES_MIN: Final = 3  # with fewer, some zone always holds half of a group's voters
+PARTITIONS_PER_NODE_MIN: Final = 1.5
 INDEX_BITS: Final = 64
 # Allowed leader imbalance grows by one per this many partitions led per node
 LEADS_PER_SLACK: Final = 6
@@ -181,11 +184,28 @@ class Topology:
         self.placements = placements
         self.initial_partitions = self.partitions  # see `Layout`
         self.wanted_partitions = self.partitions  # leaders split until there are this many
+        self.requested_partitions = self.partitions  # splits beyond these are automatic
+        self.rebalances_after_splits = False  # otherwise children stay on their parents' nodes
+        self.placement_version = RING_PLACEMENT
 
     @property
     def partitions(self) -> int:
         """The number of partitions, without a child that a majority has yet to save."""
         return len(self.placements) - 1
+
+    @property
+    def is_splitting(self) -> bool:
+        """Whether splits are planned."""
+        return self.partitions < self.wanted_partitions
+
+    @property
+    def is_next_split_automatic(self) -> bool:
+        """Whether a split is next that no operator has requested."""
+        return self.requested_partitions <= self.partitions < self.wanted_partitions
+
+    @property
+    def _has_copysets(self) -> bool:
+        return self.placement_version == COPYSET_PLACEMENT and not self.on_every_node
 
     # --- serialization -----------------------------------------------------------------------
 
@@ -208,6 +228,10 @@ class Topology:
         }
         if self.wanted_partitions > self.initial_partitions:
             fields["splits"] = [self.initial_partitions, self.wanted_partitions]
+        if self.is_splitting:
+            fields["growth"] = [self.requested_partitions, self.rebalances_after_splits]
+        if self.placement_version != RING_PLACEMENT:
+            fields["placement"] = self.placement_version
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
@@ -246,6 +270,9 @@ class Topology:
             )
             if "splits" in fields:
                 topology.initial_partitions, topology.wanted_partitions = fields["splits"]
+            if "growth" in fields:
+                topology.requested_partitions, topology.rebalances_after_splits = fields["growth"]
+            topology.placement_version = fields.get("placement", RING_PLACEMENT)
             return topology
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"invalid topology: {error!r}") from None
@@ -287,6 +314,16 @@ class Topology:
                 each.member.node_id for each in self.members.values() if each.state == LEAVING
             ],
         }
+
+    def needed_partitions(self) -> int:
+        """Return the least number, by doubling, that gives each active node enough to lead."""
+        enough = min(PARTITIONS_PER_NODE_MIN * len(self._active()), PARTITIONS_MAX)
+        if self.on_every_node or self.partitions >= enough:
+            return self.partitions
+        count = self.initial_partitions
+        while count < enough and 2 * count <= PARTITIONS_MAX:
+            count *= 2
+        return count
 
     def count_zone_violations(self) -> int:
         """Return how many groups are spread over the zones worse than they could be."""
@@ -356,7 +393,11 @@ class Topology:
             if each.leader == old:
                 each.leader = number
         self._forget(old, member.node_id)
-        if member.zone != record.member.zone:
+        if member.zone == record.member.zone or not self._crowded():
+            return
+        if self._has_copysets:
+            self.rebalance()
+        else:
             targets = self._ring_targets()
             for partition in self._crowded():
                 self.placements[partition].set_target(targets[partition])
@@ -418,7 +459,7 @@ class Topology:
         self.replication_factor = replication_factor
         self.rebalance()
 
-    def plan_splits(self, count: int) -> None:
+    def plan_splits(self, count: int, is_automatic: bool = False) -> None:
         """Have the partitions double until there are `count`."""
         if self.on_every_node:
             raise refusal("replicated mode has one partition: run respkv cluster shard first")
@@ -429,21 +470,64 @@ class Topology:
                 f"{self.partitions} partitions cannot become {count}, since partitions only double: "
                 f"choose one of {', '.join(map(str, reachable))}"
             )
+        if count == self.partitions:
+            self.stop_splits()
+            return
         self.wanted_partitions = count
+        if not is_automatic:
+            self.requested_partitions = count
+        nodes = len(self._active())
+        if self.partitions == 1 or nodes <= self.replication_factor:
+            self.placement_version = COPYSET_PLACEMENT  # there is no placement to keep
+        self.rebalances_after_splits |= is_automatic or self.partitions < nodes
+
+    def stop_splits(self) -> None:
+        """Split no further, and give the nodes that wait for partitions their share."""
+        self.wanted_partitions = self.requested_partitions = self.partitions
+        if self.rebalances_after_splits and self._has_copysets:
+            self.rebalance()
+        self.rebalances_after_splits = False
 
     def record_split(self, voters: list[int]) -> None:
         """Add the next partition. It follows a move that is planned for its parent."""
         parent = self.placements[Layout(self.initial_partitions).parent_of(self.partitions)]
         child = self.placements[self.partitions] = PartitionPlacement(voters, leader=parent.leader)
         child.set_target(list(parent.target()))
-        self.wanted_partitions = max(self.wanted_partitions, self.partitions)
+        if not self.is_splitting:
+            self.stop_splits()
+
+    def upgrade_placement(self, semantics: int) -> None:
+        """Place by copysets from now on, if all nodes can."""
+        if semantics >= SPLIT_SEMANTICS:
+            self.placement_version = COPYSET_PLACEMENT
 
     def rebalance(self, joining: int = 0) -> None:
-        """Set each partition's target voters from the ring.
+        """Set each group's target voters; `joining` is a node that has just become active."""
+        self.rebalances_after_splits |= self.is_splitting
+        if self._has_copysets:
+            self._rebalance_copysets(joining)
+        else:
+            self._rebalance_ring(joining)
 
-        With `joining`, a fully replicated partition moves only if that node gets one of its
-        replicas.
-        """
+    def _rebalance_copysets(self, joining: int) -> None:
+        ids = {number: self.members[number].ring_id for number in self._active()}
+        number_of = {ring_id: number for number, ring_id in ids.items()}
+        nodes = self._ring_nodes(list(ids))
+        placements = [self.placements[partition] for partition in range(self.partitions)]
+        # A node that returns in the middle of its drain keeps the replicas that it still has.
+        holders = [each.voters if joining in each.voters else each.target() for each in placements]
+        before = Placement(
+            [[ids[number] for number in by if number in ids] for by in holders],
+            [ids.get(each.leader, "") for each in placements],
+        )
+        placed = place_copysets(nodes, before, self.replication_factor)
+        for each, voters, leader in zip(placements, placed.voters, placed.leaders, strict=True):
+            each.set_target([number_of[ring_id] for ring_id in voters])
+            each.leader = number_of[leader]
+        self.placements[METADATA].set_target(_metadata_voters(nodes, number_of))
+
+    def _rebalance_ring(self, joining: int) -> None:
+        """With `joining`, a fully replicated partition moves only if that node gets a replica."""
         active = set(self._active())
         for partition, wanted in self._ring_targets().items():
             target = self.placements[partition].target()
@@ -458,7 +542,10 @@ class Topology:
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
         replication_factor = len(numbers) if self.on_every_node else self.replication_factor
-        placed = place(nodes, len(self.placements) - 1, replication_factor).voters
+        placed = place(nodes, self.initial_partitions, replication_factor).voters
+        layout = Layout(self.initial_partitions)
+        for child in range(self.initial_partitions, self.partitions):
+            placed.append(placed[layout.parent_of(child)])
         targets = {
             partition: [number_of[ring_id] for ring_id in ring_ids]
             for partition, ring_ids in enumerate(placed)
@@ -498,7 +585,8 @@ class Topology:
 
     def cancel(self) -> None:
         """Cancel all planned splits and moves, including those of draining and leaving nodes."""
-        self.wanted_partitions = self.partitions
+        self.rebalances_after_splits = False
+        self.stop_splits()
         for record in self.members.values():
             record.state = ACTIVE
         for each in self.placements.values():
@@ -517,6 +605,9 @@ class Topology:
             [number for number in each.target() if number in self.members] or each.target()
             for each in placements
         ]
+        if self._has_copysets and self.is_splitting:  # partitions differ in width for now
+            pairs = zip(placements, voters, strict=True)
+            voters = [[each.leader] if each.leader in by else by for each, by in pairs]
         candidates = [
             by if each.wanted or each.leader not in by else [each.leader]
             for each, by in zip(placements, voters, strict=True)
@@ -557,7 +648,7 @@ def first_topology(
         )
         each.set_target(list(map(member_list.successor, voters)))
     placements[METADATA] = PartitionPlacement(founders)
-    return Topology(
+    topology = Topology(
         int(bool(founders)),
         initial_cluster.replication_factor,
         initial_cluster.databases > 0,
@@ -566,6 +657,8 @@ def first_topology(
         {each.old_id: each.member.node_id for each in member_list.replacements},
         placements,
     )
+    topology.placement_version = initial_cluster.placement_version
+    return topology
 
 
 def founders_of(topology: Topology) -> list[int]:

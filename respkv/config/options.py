@@ -502,8 +502,8 @@ _OPTIONS: Final = (
         "0",
         parsers.partitions,
         False,
-        "number of partitions, a power of two, fixed at bootstrap; 0 chooses it from the number "
-        "of nodes",
+        "number of partitions at bootstrap; 0 gives each node two, and splits them as nodes are "
+        "added",
     ),
     Option(
         "cluster-zone",

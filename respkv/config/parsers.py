@@ -241,10 +241,10 @@ def client_listeners(*words: str) -> ClientListeners:
 
 
 def partitions(text: str) -> int:
-    """Parse a partition count: a power of two, or 0."""
+    """Parse a partition count, or 0."""
     value = number(0, 16384)(text)
-    if value & (value - 1):
-        raise ValueError("argument must be a power of two")
+    if value > 1024 and value & (value - 1):
+        raise ValueError("argument must be at most 1024, or a power of two")
     return value
 
 

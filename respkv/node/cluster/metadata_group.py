@@ -22,6 +22,7 @@ from respkv.errors import LOST_QUORUM_ADVICE, CommandError
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
+from respkv.node.split.automatic import AutomaticSplits
 from respkv.replica.replica import Replica
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.run import Argv
@@ -86,6 +87,7 @@ class MetadataGroup:
         self._learn = learn
         self._joining_nodes = joining_nodes
         self._membership = membership
+        self._automatic_splits = AutomaticSplits(partitions, config, membership)
         self._reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
         self._checked_version = -1  # a topology version that the reports do not change
         self._requests: list[_AdminRequest] = []
@@ -191,6 +193,7 @@ class MetadataGroup:
             self._requests
             or self._checked_version != self.topology.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
+            or self._automatic_splits.must_stop(self.topology)
             or self._has_outdated_address()
         )
 
@@ -213,11 +216,12 @@ class MetadataGroup:
         for number, report in self._reports.items():
             _apply_report(proposal, number, report)
         _record_saved_child(proposal, self._reports)
+        self._automatic_splits.stop_for_feed(proposal)
         proposal.finish_removals()
         proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
-                proposal.add(member)
+                self._automatic_splits.add(proposal, member)
         requests, self._requests = self._requests, []
         for request in requests:
             try:
@@ -271,6 +275,7 @@ class MetadataGroup:
             source_id = topology.members[left].member.node_id if left in topology.members else ""
             return {"from": source_id, **topology.plan()}
         elif subcommand == "REBALANCE":
+            topology.upgrade_placement(self._view.semantics)
             topology.rebalance()
         elif subcommand == "PARTITIONS":
             topology.plan_splits(_number(args[0]))
@@ -292,8 +297,8 @@ class MetadataGroup:
             message = f"ERR no node {id_or_address} is waiting to join (waiting: {shown or 'none'})"
             raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
-        topology.add(member)
-        return {"new": member.node_id, **topology.plan()}
+        split = self._automatic_splits.add(topology, member)
+        return {"new": member.node_id, **split, **topology.plan()}
 
     def _replace(
         self, topology: Topology, old_id: str, new_id: str, joining_nodes: list[Member]

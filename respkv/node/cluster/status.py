@@ -91,9 +91,10 @@ def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) ->
     return len(up) > len(placement.voters) // 2
 
 
-def rebalance_plan(topology: Topology) -> dict[str, Any]:
+def rebalance_plan(cluster: ClusterCoordinator) -> dict[str, Any]:
     """Return the moves that a rebalance would make."""
-    wanted = Topology.decode(topology.encode())
+    wanted = Topology.decode(cluster.topology.encode())
+    wanted.upgrade_placement(cluster.view.semantics)
     wanted.rebalance()
     return wanted.plan()
 

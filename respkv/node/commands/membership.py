@@ -140,7 +140,7 @@ def orders(session: Connection, argv: Argv) -> Any:
     would lower fault tolerance.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
-        return json.dumps(rebalance_plan(_bootstrapped_cluster(session).topology)).encode()
+        return json.dumps(rebalance_plan(_bootstrapped_cluster(session))).encode()
     if len(argv) > 2 and argv[1].upper() == b"PREVIEW":
         warnings = _bootstrapped_cluster(session).metadata.preview([argv[2].upper(), *argv[3:]])
         return json.dumps({"warnings": warnings}).encode()

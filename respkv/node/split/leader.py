@@ -9,6 +9,7 @@ from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.reply_order import PartitionClient
+from respkv.node.split.automatic import FEED_IS_ON
 from respkv.replica.core.base import internal_command
 from respkv.replica.prefetch import PrefetchWait
 from respkv.replica.replica import Replica
@@ -119,6 +120,8 @@ class SplitLeader:
         storage, needed = self._node.runtime.storage, 0
         if replica.raft.semantics < SPLIT_SEMANTICS:
             return "this node has not learned of the upgrade yet"
+        if topology.is_next_split_automatic and replica.keyspace.has_feed:
+            return FEED_IS_ON
         if replica.keyspace.split.halves is None:
             if topology.placements[replica.partition].may_move:
                 return "its replicas are moving"

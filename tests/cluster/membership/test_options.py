@@ -57,7 +57,7 @@ def test_client_listeners(text: str, ports: object, announced: object) -> None:
         ("cluster-peers", "a:0", "'a:0' is not of the form host:port"),
         ("cluster-peers", "a:65536", "'a:65536' is not of the form host:port"),
         ("cluster-peers", "a:1,b:2,a:1", "an address is listed twice"),
-        ("cluster-partitions", "48", "argument must be a power of two"),
+        ("cluster-partitions", "1025", "argument must be at most 1024, or a power of two"),
         ("cluster-announce-hostname", "two words", "Hostnames may only contain alphanumeric "),
         ("cluster-announce-hostname", "h" * 256, "Hostnames must be less than 256 characters"),
         ("cluster-announce-ip", "1.2.3.4 master", "argument must be an address"),

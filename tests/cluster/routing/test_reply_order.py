@@ -123,7 +123,7 @@ def test_info_counts_the_keys_of_led_partitions(cluster: SimulatedCluster) -> No
             assert node.call("SET", key, "v", "EX", "1000") == b"OK"
         info = node.call("INFO").decode()
         assert "db0:keys=3,expires=3," in info
-        assert "partitions:16\r\n" in info
+        assert "partitions:6\r\n" in info
         assert "term:0\r\n" not in info
 
 
