@@ -124,12 +124,6 @@ class JoinClient:
 
         `empty` has the addresses at which a node without a cluster has answered.
         """
-        if (initial_cluster.databases > 0) != (self._databases > 0):
-            wanted = "no" if initial_cluster.databases else "yes"
-            return (
-                f"the nodes of that cluster have cluster-enabled {wanted}: start this node with "
-                "the same setting"
-            )
         if members.startswith("{"):
             topology, replacements = Topology.decode(members), []
         else:
@@ -137,6 +131,13 @@ class JoinClient:
             topology, members = (
                 first_topology(initial_cluster, MemberList(initial_cluster, replacements), []),
                 "",
+            )
+        is_sharded = initial_cluster.databases > 0 and not topology.on_every_node
+        if not is_sharded and (initial_cluster.databases > 0) != (self._databases > 0):
+            wanted = "no" if initial_cluster.databases else "yes"
+            return (
+                f"the nodes of that cluster have cluster-enabled {wanted}: start this node with "
+                "the same setting"
             )
         if topology.number_of(own.node_id):
             self._store.join(initial_cluster, replacements, members)

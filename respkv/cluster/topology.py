@@ -459,6 +459,12 @@ class Topology:
         self.replication_factor = replication_factor
         self.rebalance()
 
+    def shard(self, replication_factor: int) -> None:
+        """Leave replicated mode: split, and then drop the replicas beyond the replication factor."""
+        self.on_every_node = False
+        self.replication_factor = min(replication_factor, len(self._active()))
+        self.plan_splits(self.needed_partitions())
+
     def plan_splits(self, count: int, is_automatic: bool = False) -> None:
         """Have the partitions double until there are `count`."""
         if self.on_every_node:

@@ -9,7 +9,7 @@ from respkv.keyspace.cluster_wide.versioned import PUT
 from respkv.keyspace.eviction import evict_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout
-from respkv.keyspace.snapshots.split import begin_split, copy_keys, finish_split
+from respkv.keyspace.snapshots.split import begin_split, copy_keys, finish_split, shard_keyspace
 from respkv.wire.reply import OK
 
 # Keys in the metadata group's keyspace. They are stored on disk, so they must not change.
@@ -90,6 +90,7 @@ def split(keyspace: Keyspace, argv: Argv) -> str:
     """Take a step of a split: BEGIN with the new layout, COPY with a count, ABORT, or FINISH.
 
     FINISH has the child's voters, after the term whose leader has drained the partition for it.
+    SHARD, with that term alone, ends replicated mode.
     """
     step, numbers = argv[1], [int(word) for word in argv[2:]]
     if step == b"BEGIN":
@@ -99,6 +100,8 @@ def split(keyspace: Keyspace, argv: Argv) -> str:
         keyspace.context.position += COMMANDS_PER_COPIED_KEY * numbers[0]  # bounds a turn's work
     elif step == b"ABORT":
         keyspace.abort_split()
+    elif step == b"SHARD" and numbers[0] == keyspace.context.term:
+        shard_keyspace(keyspace)
     elif numbers[0] == keyspace.context.term:
         finish_split(keyspace, numbers[1:])
     return OK

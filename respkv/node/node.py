@@ -135,6 +135,7 @@ class Node:
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
+        self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
         self.fsync_checks = FsyncChecks(runtime, loop, self.replicas)
         self.notifications = Notifications(self.pubsub, self._notifies_for)
@@ -263,7 +264,11 @@ class Node:
         during CLIENT PAUSE, and while a client runs MONITOR.
         """
         self.guarded = (
-            self.loading or self.users.acl_unverified or self.pause.active or len(self.monitors) > 0
+            self.loading
+            or self.users.acl_unverified
+            or self.pause.active
+            or self.sharding_pause.active
+            or len(self.monitors) > 0
         )
 
     def _users_changed(self) -> None:
@@ -303,7 +308,8 @@ class Node:
         """
         if self.loading and not command.flags & LOADING:
             raise CommandError(self.readiness.loading_error)
-        return self.pause.hold_if_paused(client, command, writes)
+        pause = self.sharding_pause if self.sharding_pause.active else self.pause
+        return pause.hold_if_paused(client, command, writes)
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
         if isinstance(client, PartitionClient):

@@ -69,7 +69,7 @@ def recovering_replica(
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
     replica = Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
-    replica.is_child = is_child
+    replica.is_child, replica.initial_databases = is_child, databases
     replica.lost_state = raft.lost_state = inherits
     if damage is not None:
         replica.mark_damaged(damage)

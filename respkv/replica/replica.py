@@ -88,6 +88,8 @@ class Replica(WritePath):
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
         self._split_partitions = keyspace.split.partitions  # as last reported to `peers`
+        self.initial_databases = len(keyspace.databases)  # before the first entry of the log
+        self._fence_serial = self._fence_index = 0  # see `log_fence`
         self._probed_index = 0  # the entries up to here need no further probe
         self._entry_wait = PrefetchWait(runtime)
         self._script_wait = PrefetchWait(runtime)
@@ -347,7 +349,7 @@ class Replica(WritePath):
         leading_term = self.raft.term if self.raft.role == LEADER else 0
         if leading_term == self.leading_term:
             return
-        self.leading_term = leading_term
+        self.leading_term, self._fence_index = leading_term, 0
         if leading_term:
             self.log_clock.begin_term()
             self.proposals.begin_leading()
@@ -431,6 +433,11 @@ class Replica(WritePath):
             or self.is_script_running()
             # An earlier leader may have logged a split, which the router does not know yet.
             or (self.is_routed and (self.is_rerouting or not self.serving))
+            # Likewise for the end of replicated mode.
+            or (
+                self.forwards_writes
+                and (self.applied_index < self._fence_index or not self.serving)
+            )
         ):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
@@ -451,6 +458,8 @@ class Replica(WritePath):
         except (NotLeader, NotReady):
             return False
         batch.mark_proposed(entry.term, entry.index)
+        if batch.serial == self._fence_serial and batch.origin is None:
+            self._fence_index = entry.index
         return True
 
     # --- write forwarding --------------------------------------------------------------------
@@ -461,6 +470,34 @@ class Replica(WritePath):
         self._blocked.node_starts = start
         self.forwards_writes = True
         self.redirects = False
+
+    def log_fence(self, command: Command, *arguments: bytes) -> int:
+        """Like `log_alone`; this leader proposes nothing behind the entry until it is applied."""
+        self._fence_serial = self._seal_batch().serial
+        return self.log_alone(command, *arguments)
+
+    def end_forwarding(self) -> None:
+        """Leave replicated mode, and answer or close every client that waits. No script may run.
+
+        No command of that mode is logged behind the SHARD entry. So if the keyspace has it, what is
+        in flight will never run. Otherwise this replica lags, and the outcome is unknown.
+        """
+        if self._forwarder is not None:
+            self._forwarder.drop_arrived()
+        self._forwarder, self.forwards_writes, self._reads_without_quorum = None, False, False
+        self.is_routed = self.is_rerouting = self.redirects = True
+        if not self.keyspace.split.partitions:
+            self.abandon_proposals()
+        for batch in self.proposals.sealed:
+            if batch.is_in_flight:
+                batch.requeue()
+        self.proposals.recheck_older_term(self.leading_term)
+        self._move_reads_to_batch()
+        while self.is_rerouting:
+            self._resume_writes()
+        if self.raft.role == LEADER:
+            self.raft.broadcast_commit()
+        self.log_writer.touch(self)
 
     def handle_forward(self, message: Forward) -> None:
         """Handle a batch that a follower has forwarded."""
@@ -841,6 +878,8 @@ class Replica(WritePath):
     def _slots_changed(self, is_drained: bool) -> None:
         self._split_partitions = self.keyspace.split.partitions
         self.draining_term = 0
+        if self.forwards_writes:
+            self.peers.sharded()
         self.peers.slots_changed()
         if not is_drained and self.waiting_clients():
             self.is_rerouting = self.redirects = True

@@ -88,6 +88,9 @@ class Peers:
         """Report the partition's current leader (0: unknown) and term."""
         raise NotImplementedError
 
+    def sharded(self) -> None:
+        """Report that the replica's state has left replicated mode; see `Replica.end_forwarding`."""
+
     def slots_changed(self) -> None:
         """Report that the replica's state now follows another split."""
 

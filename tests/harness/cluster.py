@@ -294,7 +294,11 @@ class Cluster(Generic[NodeType]):
 class ReplicatedCluster(Cluster[NodeType]):
     """Nodes in replicated mode: one partition, and any node accepts any command."""
 
+    is_sharded = False  # set by a test that runs `cluster shard`
+
     def _agreed_leaders(self) -> list[tuple[int, int, int]]:
+        if self.is_sharded:
+            return super()._agreed_leaders()
         port = self._leader_port()
         return [(0, 16383, port)] if port in [node.port for node in self.running()] else []
 

@@ -20,6 +20,16 @@ def split_obstacle(keyspace: Keyspace) -> str:
     return ""
 
 
+def shard_keyspace(keyspace: Keyspace) -> None:
+    """Make the keyspace of replicated mode that of a cluster's only partition."""
+    if keyspace.split.partitions or split_obstacle(keyspace):
+        return
+    for call in list(keyspace.blocked.by_id.values()):
+        keyspace.blocked.answer(call, SlotMoved())
+    keyspace.resize_databases(1)
+    keyspace.split.record(0, Layout(1))
+
+
 def begin_split(keyspace: Keyspace, layout: Layout) -> None:
     """Start the split that creates the last partition of `layout`."""
     if keyspace.split.halves is None and keyspace.split.partitions < layout.count:

@@ -6,6 +6,7 @@ import json
 import logging
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from respkv.cluster.addresses import bound_hosts, listening_host, node_info, set_addresses
@@ -54,6 +55,7 @@ from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.relocation import Relocation
 from respkv.node.cluster.rollback_guard import REMOVED, REPORT, RollbackGuard
 from respkv.node.cluster.settings_sync import SettingsSync
+from respkv.node.cluster.sharding import Sharding
 from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
 from respkv.node.cluster_service import Follower, Link, PublishCounters, SettingsChange
 from respkv.node.multiraft.cluster_file import Membership
@@ -61,7 +63,9 @@ from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.replicated.broadcast import Broadcaster
+from respkv.node.replicated.cluster_mode import configure_cluster_mode, route_clients
 from respkv.node.replicated.failover import ManualFailover
+from respkv.node.replicated.message_sequencer import CHANNEL_MARK, MessageSequencer, deliver_at_once
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.split.children import Children
 from respkv.node.split.leader import SplitLeader
@@ -94,6 +98,7 @@ class ClusterCoordinator:
     rebalancer: Rebalancer
     metadata: MetadataGroup
     health: HealthMonitor
+    sharding: Sharding
     _children: Children
     _failover: ManualFailover  # only in replicated mode
     _settings_sync: SettingsSync
@@ -125,6 +130,9 @@ class ClusterCoordinator:
         self._has_network = False
         self._acl_sync: AclSync | None = None  # None until `start`
         self._broadcaster: Broadcaster | None = None  # only in replicated mode
+        self._sequencer: MessageSequencer | None = None  # outlives it, for messages in flight
+        if self.membership.is_sharded:
+            configure_cluster_mode(node)
         if not node.in_cluster_mode:
             node.client_ids = client_ids(self.membership.node_id)
         view = ClusterView(1, 1, 1)  # a placeholder until the initial cluster is known
@@ -178,7 +186,9 @@ class ClusterCoordinator:
             raise ForeignDirectory(REMOVED.format(directory=self._directory, node_id=node_id))
         self.topology = topology
         check_options(self.node, self.membership, topology, self._directory)
-        if initial_cluster.databases:
+        if self.membership.is_sharded:
+            configure_cluster_mode(self.node)
+        elif initial_cluster.databases:
             self.node.config.set("databases", str(initial_cluster.databases), "the cluster")
         view = ClusterView(
             own_number, initial_cluster.partitions, initial_cluster.replication_factor
@@ -205,6 +215,13 @@ class ClusterCoordinator:
         self.network.on_announcement = self._handle_announcement
         self.network.on_publication = self.node.pubsub.deliver
         self.node.pubsub.to_other_nodes = self._publish
+        if initial_cluster.databases:  # nodes change modes one by one, so the format stays
+            self.network.on_publication = partial(deliver_at_once, self.node.pubsub)
+            self.node.pubsub.to_other_nodes = lambda to, text: self._publish(
+                CHANNEL_MARK + to, text
+            )
+        self.partitions.initial_databases = initial_cluster.databases
+        self.partitions.on_sharded = self._enter_cluster_mode
         self.node.runtime.send_messages = self.network.flush
         self._has_network = True
         self.version_gate = VersionGate(
@@ -427,7 +444,22 @@ class ClusterCoordinator:
         if self.early_replacement is not None:
             self.metadata.topology = topology
         self._follow_topology()
+        if not topology.on_every_node:
+            self._enter_cluster_mode()
         return True
+
+    def _enter_cluster_mode(self) -> None:
+        """Leave replicated mode, whose end the log or the topology has shown."""
+        node, broadcaster = self.node, self._broadcaster
+        if broadcaster is None or node.replica.is_script_running():  # then `tick` tries again
+            return
+        self._broadcaster = None
+        configure_cluster_mode(node)
+        node.replica.end_forwarding()
+        broadcaster.stop()
+        self.view.reclaims_leadership = True
+        route_clients(node, self.partitions.start_router())
+        logger.info("this node is now in cluster mode")
 
     def start_from_standalone(self, replica: Replica, snapshot_manager: SnapshotManager) -> None:
         """Make a standalone server the first node in replicated mode; data and clients stay."""
@@ -453,6 +485,10 @@ class ClusterCoordinator:
         """Start Raft on all replicas; return the router or the replica that serves clients."""
         partitions, node = self.partitions, self.node
         self._guard.start()
+        has_split = any([each.keyspace.split.partitions for each in self.replicas()])
+        if has_split and not node.in_cluster_mode:
+            configure_cluster_mode(node)
+        self.sharding = Sharding(node, partitions)
         partitions.start()
         self.leadership_transfer = LeadershipTransfer(partitions, node.runtime)
         calls = partitions.node_calls
@@ -483,7 +519,8 @@ class ClusterCoordinator:
         self._broadcaster = Broadcaster(
             node, partitions, calls, self._publish, self.membership.starts
         )
-        self.network.on_publication = self._broadcaster.sequencer.receive
+        self._sequencer = self._broadcaster.sequencer
+        self.network.on_publication = self._sequencer.receive
         self._failover = ManualFailover(partitions)
         return partitions.replicas[0]
 
@@ -502,6 +539,10 @@ class ClusterCoordinator:
             self._broadcaster.tick()
             self._failover.tick()
             check_min_replicas(self.node)
+            if not self.topology.on_every_node:
+                self._enter_cluster_mode()
+        elif self._sequencer is not None:
+            self._sequencer.tick()
         if self.early_replacement is not None:
             self._settings_sync.tick()
             self._clocks.tick()

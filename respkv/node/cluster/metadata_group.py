@@ -195,7 +195,11 @@ class MetadataGroup:
             or (self._config["cluster-auto-join"] and self._waiting([]))
             or self._automatic_splits.must_stop(self.topology)
             or self._has_outdated_address()
+            or self._has_outdated_mode()
         )
+
+    def _has_outdated_mode(self) -> bool:
+        return self.topology.on_every_node and self._partitions.router is not None
 
     def _has_outdated_address(self) -> bool:
         for each in self.topology.members.values():
@@ -213,6 +217,8 @@ class MetadataGroup:
     def _propose_changes(self, replica: Replica) -> None:
         before = self.topology.encode()
         proposal = Topology.decode(before)
+        if self._has_outdated_mode():
+            proposal.shard(self._config["cluster-replication-factor"])
         for number, report in self._reports.items():
             _apply_report(proposal, number, report)
         _record_saved_child(proposal, self._reports)

@@ -21,7 +21,7 @@ from respkv.commands.table import (
     command,
 )
 from respkv.config.tokenizer import to_bytes, to_text
-from respkv.errors import ClusterDisabled, CommandError
+from respkv.errors import BadSyntax, ClusterDisabled, CommandError
 from respkv.keyspace.slots import slot_of
 from respkv.network.listener import check_can_listen
 from respkv.node.cluster.coordinator import ClusterCoordinator
@@ -141,6 +141,8 @@ def orders(session: Connection, argv: Argv) -> Any:
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
         return json.dumps(rebalance_plan(_bootstrapped_cluster(session))).encode()
+    if len(argv) > 1 and argv[1].upper() == b"SHARD":
+        return _shard(session, argv[2:])
     if len(argv) > 2 and argv[1].upper() == b"PREVIEW":
         warnings = _bootstrapped_cluster(session).metadata.preview([argv[2].upper(), *argv[3:]])
         return json.dumps({"warnings": warnings}).encode()
@@ -150,6 +152,22 @@ def orders(session: Connection, argv: Argv) -> Any:
     config = session.node.config
     own = {"has_secret": all(accepted_secrets(config)), "is_loopback": is_loopback(config)}
     return json.dumps({**status, **own}).encode()
+
+
+def _shard(session: Connection, options: Argv) -> Any:
+    if session.node.cluster is None:
+        raise CommandError(b"ERR a standalone server cannot shard: run respkv cluster grow first")
+    sharding = _bootstrapped_cluster(session).sharding
+    if options:
+        raise BadSyntax
+
+    def answered(reply: Reply) -> None:
+        session.node.router.answer(session, b"{}" if reply is OK else reply)
+        session.node.call_soon(session.resume)
+
+    session.wait()
+    sharding.request(answered)
+    return LATER
 
 
 @command(

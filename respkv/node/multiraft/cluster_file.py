@@ -79,6 +79,12 @@ class Membership:
         """Whether other nodes hold replicas of this node's data."""
         return _has_others(self.initial_cluster, self.topology)
 
+    @property
+    def is_sharded(self) -> bool:
+        """Whether the stored topology says that replicated mode has become cluster mode."""
+        began_replicated = self.initial_cluster is not None and self.initial_cluster.databases > 0
+        return began_replicated and not self.stored_topology().on_every_node
+
     def stored_topology(self) -> Topology:
         """Return the newest topology that this member knows."""
         if self.topology:
@@ -167,14 +173,16 @@ class Membership:
         """Refuse to switch a directory between replicated mode and cluster mode.
 
         Raises:
-            ForeignDirectory: cluster-enabled differs from its value at bootstrap.
+            ForeignDirectory: cluster-enabled differs from its value at bootstrap, and the
+                directory is not `is_sharded`.
         """
-        if self.initial_cluster is not None and in_cluster_mode != (
-            self.initial_cluster.databases == 0
-        ):
+        if self.initial_cluster is None or self.is_sharded:
+            return
+        if in_cluster_mode != (self.initial_cluster.databases == 0):
+            advice = ". respkv cluster shard changes the mode" if in_cluster_mode else ""
             raise ForeignDirectory(
                 f"{self._directory} belongs to a node that was bootstrapped with cluster-enabled "
-                f"{'no' if in_cluster_mode else 'yes'}: start it with that setting"
+                f"{'no' if in_cluster_mode else 'yes'}: start it with that setting{advice}"
             )
 
     def persist_peer(self, node_id: str, handshake: dict[str, Any]) -> None:

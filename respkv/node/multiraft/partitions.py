@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from respkv.cluster.redirect import redirect
 from respkv.cluster.rpc import NODE_KINDS, RpcMessage
 from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
@@ -19,6 +20,7 @@ from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import PARTITIONS_MAX, SLOTS
 from respkv.network.peer.transport import PeerNetwork
+from respkv.node.clients.session import Session
 from respkv.node.clients.wait_aof import FSYNC
 from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
@@ -86,6 +88,8 @@ class Partitions:
         self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
         self.on_split: Callable[[Replica], None] = lambda _: None
+        self.on_sharded: Callable[[], None] = lambda: None
+        self.initial_databases = 0  # if the cluster began in replicated mode
         self._early_votes: dict[int, Message] = {}  # requests for a child that is not open yet
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
@@ -107,10 +111,11 @@ class Partitions:
         replica that this node deleted. If it is given, the new replica starts as a learner.
         """
         config, runtime = self._node.config, self._runtime
+        databases = self.initial_databases if partition in (0, METADATA) else 0
         replica = yield from recovering_replica(
             runtime.wal, runtime.log_writer, runtime,
             PartitionPeers(self, partition), partition=partition, node_id=self.view.own_number,
-            voters=voters if deleted is None else [], databases=config["databases"],
+            voters=voters if deleted is None else [], databases=databases or config["databases"],
             is_child=self.view.layout.initial <= partition < METADATA,
         )  # fmt: skip
         if deleted is not None:
@@ -164,16 +169,38 @@ class Partitions:
             if is_preferred and replica.raft.role != LEADER:
                 replica.raft.campaign_first()
             self._runtime.log_writer.touch(replica)
-        if self._node.config["cluster-enabled"]:
-            self._node.environment.slots_per_partition = SLOTS // self.view.partitions
-            self._node.environment.layout = self.view.layout
-            self.router = ClusterRouter(
-                self.view, self.replicas, self.calls, self._users, self._libraries,
-                self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
-                self._node.command_stats,
-            )  # fmt: skip
+        if self._node.in_cluster_mode:
+            self.start_router()
         else:
             self.replicas[0].enable_forwarding(self._starts)
+
+    def start_router(self) -> ClusterRouter:
+        """Serve in cluster mode from now on."""
+        for replica in self.replicas.values():
+            replica.is_routed = True
+        self._node.environment.slots_per_partition = SLOTS // self.view.partitions
+        self._node.environment.layout = self.view.layout
+        self.router = ClusterRouter(
+            self.view, self.replicas, self.calls, self._users, self._libraries,
+            self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
+            self._node.command_stats,
+        )  # fmt: skip
+        return self.router
+
+    def refusal_without_router(self, client: Client, argv: Argv) -> CommandError:
+        """Return the error for a command that a node in replicated mode will never run."""
+        if not (self._node.in_cluster_mode or self.replicas[0].keyspace.split.partitions):
+            return NoLeader()
+        if not isinstance(client, Session):
+            return TryAgain()
+        try:
+            slot = 0 if argv[0].upper() == b"EXEC" else slot_of_command(resolve_logged(argv), argv)
+        except CommandError as error:
+            return error
+        if slot < 0:
+            return TryAgain()
+        preferred = self._node.config["cluster-preferred-endpoint-type"]
+        return redirect(self.view, slot, client.endpoint, preferred, to_itself=True)
 
     def _is_preferred(self, partition: int) -> bool:
         view = self.view
@@ -502,6 +529,10 @@ class PartitionPeers(Peers):
         """Redirect clients to this leader from now on."""
         self._partitions.leader_changed(self._partition, leader_id, term)
 
+    def sharded(self) -> None:
+        """Switch the node to cluster mode."""
+        self._partitions.on_sharded()
+
     def slots_changed(self) -> None:
         """Route by the replica's new slots from now on."""
         self._partitions.slots_changed(self._partition)
@@ -510,7 +541,7 @@ class PartitionPeers(Peers):
         """Return the error that redirects a client's command to the leader."""
         router = self._partitions.router
         if router is None:
-            return NoLeader().text
+            return self._partitions.refusal_without_router(client, argv).text
         if not isinstance(
             client, PartitionClient
         ):  # part of a fan-out, which replies to the client itself

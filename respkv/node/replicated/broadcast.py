@@ -16,6 +16,7 @@ from respkv.node.frontend.dispatch import LATER
 from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
+from respkv.node.pubsub.remote_subscribers import RemoteSubscribers
 from respkv.node.replicated.message_sequencer import MessageSequencer
 from respkv.node.replicated.pause_barrier import PauseBarrier, confirm_as_leader
 from respkv.node.replicated.remote_session import RemoteSession
@@ -143,6 +144,14 @@ class Broadcaster:
         )
         self.sequencer = MessageSequencer(node, self._view, partitions.replicas[0], publish, starts)
         node.pubsub.in_order = self.sequencer.publish
+
+    def stop(self) -> None:
+        """Leave commands and new messages to cluster mode."""
+        pubsub = self._node.pubsub
+        self._calls.run = pubsub.changed = lambda *_: None
+        pubsub.in_order, pubsub.remote_subscribers = None, RemoteSubscribers()
+        self.sequencer.send_unordered()
+        self._partitions.release_held()
 
     # --- commands of clients -----------------------------------------------------------------
 

@@ -13,7 +13,7 @@ from typing import Final
 from respkv.cluster.view import ClusterView
 from respkv.consensus.raft import LEADER
 from respkv.node.node import Node
-from respkv.node.pubsub.broker import Publisher
+from respkv.node.pubsub.broker import Publisher, PubSub
 from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
 from respkv.replica.replica import Replica
 from respkv.semantics import SESSION_SEMANTICS
@@ -83,7 +83,7 @@ class MessageSequencer:
         if publisher is not None:
             publisher.awaited_message = message.number
         if is_full or self._waited_ticks >= WAIT_TICKS_MAX:
-            self._send_unordered()
+            self.send_unordered()
         else:
             self._request(message)
 
@@ -126,7 +126,7 @@ class MessageSequencer:
         elif self._pending or not self._raft.leader_id:
             self._waited_ticks += 1
             if self._waited_ticks >= WAIT_TICKS_MAX:
-                self._send_unordered()
+                self.send_unordered()
             elif self._waited_ticks % RESEND_TICKS == 0:
                 self._submit_pending()
 
@@ -169,7 +169,8 @@ class MessageSequencer:
         self._transmit(ORDERED, message, self._raft.commit_index, 0)
         self._inbox.add(self._raft.term, self._raft.commit_index, message)
 
-    def _send_unordered(self) -> None:
+    def send_unordered(self) -> None:
+        """Send the pending messages to all nodes, without waiting for a leader."""
         while self._pending:
             message = self._pop_pending()
             self._transmit(UNORDERED, message, 0, 0)
@@ -180,6 +181,14 @@ class MessageSequencer:
             kind, message.to_shard, message.origin, message.number, self._raft.term, last
         )
         self._send(prefix + message.channel, message.text, recipient)
+
+
+def deliver_at_once(pubsub: PubSub, prefixed: bytes, text: bytes) -> None:
+    """Handle a peer's message after `cluster shard`. A lagging peer may still use any prefix."""
+    if prefixed[:1] == CHANNEL_MARK:
+        pubsub.deliver(prefixed[1:], text)
+    elif prefixed[:1] == UNORDERED and not _PREFIX.unpack_from(prefixed)[1]:
+        pubsub.deliver(prefixed[_PREFIX.size :], text)
 
 
 def _size_of(message: PubSubMessage) -> int:

@@ -265,6 +265,13 @@ class ClusterRouter:
             all([each is not None and each.leads for each, _ in written]),
         )
 
+    def adopt(self, connection: Session, watches: list[Watched]) -> None:
+        """Take over an idle client from the only replica of replicated mode."""
+        reply_order = self._reply_order(connection)
+        reply_order.watches = watches
+        reply_order.watched_slots = {slot_of(watched[1]) for watched in watches}
+        self._partition_client(connection, reply_order, 0).written_index = connection.written_index
+
     def client_closed(self, connection: Session) -> None:
         """Cancel the client's blocking command if that is not applied yet, and refuse later ones."""
         connection.has_closed = True

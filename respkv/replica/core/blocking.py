@@ -11,7 +11,7 @@ from functools import partial
 from respkv.commands.common.blocking import BlockedReply, unblock_reply
 from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.commands.table import Command, lookup
-from respkv.errors import InvariantViolation
+from respkv.errors import CommandError, InvariantViolation, SlotMoved
 from respkv.keyspace.blocked import BlockedCallId
 from respkv.replica.batch import LOGGED, PROPOSED, Argv, Batch
 from respkv.replica.client import Client, SubmittedCall
@@ -232,6 +232,9 @@ class BlockedClients:
                     self._reblock(replica, call, left_ms)
                     continue
                 reply = unblock_reply(call.reason or b"TIMEOUT")
+            elif replica.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
+                leader = replica.raft.leader_id
+                reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
             self._finish_call(call, reply)
             replica.reply_all(call.client, [reply])
         replica.keyspace.blocked.answered.clear()

@@ -131,7 +131,7 @@ class ReadPath(ReplicaBase):
         db, principal = client.db, client.principal
 
         def read(_: object, argv: Argv) -> Reply:
-            if self.is_ahead or self.is_rerouting:
+            if self.is_ahead or self.is_rerouting or db >= len(self.keyspace.databases):
                 return TryAgain()  # this state may never be committed, or may lack the key
             self.keyspace.context.applying = False
             self.keyspace.context.leader_ms = self.keyspace.now_ms

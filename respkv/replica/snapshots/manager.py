@@ -153,7 +153,7 @@ class SnapshotManager:
         """Reopen the last saved state, after damage or a speculative run that did not commit."""
         replica = self._replica
         try:
-            keyspace = yield from loading_state(backing, state, len(replica.keyspace.databases))
+            keyspace = yield from loading_state(backing, state, replica.initial_databases)
         except (LogDamaged, OSError) as error:
             self.repair.begin(damage_in(error, self._directory))
             return

@@ -20,3 +20,20 @@ def wait_for_split(cluster, count):
 def split(cluster, count):
     request_split(cluster, count)
     wait_for_split(cluster, count)
+
+
+def request_shard(node):
+    reply = node.call("RESPKV.MEMBERS", "SHARD")
+    assert isinstance(reply, bytes), reply
+
+
+def wait_for_shard(cluster):
+    """Wait until a replicated deployment has settled as a cluster."""
+    cluster.is_sharded = True
+    wait_until(lambda: all(partitions_at(node) > 1 for node in cluster.running()))
+    cluster.wait_settled()
+
+
+def shard(cluster):
+    request_shard(cluster.running()[0])
+    wait_for_shard(cluster)

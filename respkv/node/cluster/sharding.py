@@ -1,0 +1,121 @@
+"""`respkv cluster shard`: the leader's part; see "From replicated mode" in cluster/DESIGN.md."""
+
+from typing import Final
+
+from respkv.cluster.topology import refusal
+from respkv.errors import CommandError
+from respkv.keyspace.snapshots.split import split_obstacle
+from respkv.node.clients.session import Session
+from respkv.node.multiraft.node_rpc import Answered
+from respkv.node.multiraft.partitions import Partitions
+from respkv.node.node import Node
+from respkv.replica.core.base import internal_command
+from respkv.semantics import SPLIT_SEMANTICS
+from respkv.wire.reply import OK
+
+SHARD: Final = b"SHARD"  # the RPC to the leader, and the step of RESPKV.SPLIT
+POLL_SECONDS: Final = 0.001
+DRAIN_MS: Final = 500  # commands that have not run by then are refused
+TIMEOUT_MS: Final = 3_000
+
+NO_QUORUM: Final = "there is no leader with a quorum: start the nodes that are down, and try again"
+OUTCOME_UNKNOWN: Final = (
+    b"TRYAGAIN no quorum has confirmed the change, which may still take effect: try again"
+)
+
+
+class Sharding:
+    """Passes the request to the leader, which logs the one entry that decides it."""
+
+    def __init__(self, node: Node, partitions: Partitions) -> None:
+        self._node = node
+        self._partitions = partitions
+        self._view = partitions.view
+        self._requests: list[Answered] = []
+        self._began_ms = 0
+        self._serial = 0  # of the batch with the entry; 0 until it is logged
+        partitions.node_calls.handlers[SHARD] = lambda _, __, answered: self._begin(answered)
+
+    def request(self, answered: Answered) -> None:
+        """Enter cluster mode, unless that has happened; `answered` gets OK or an error."""
+        leader = self._view.live_leader(0)
+        if self._node.in_cluster_mode:
+            answered(OK)
+        elif obstacle := self._deployment_obstacle():
+            answered(refusal(obstacle))
+        else:
+            self._partitions.node_calls.call(
+                [leader],
+                [SHARD],
+                lambda replies: answered(replies.get(leader, CommandError(OUTCOME_UNKNOWN))),
+                TIMEOUT_MS / 1000 + 1,
+            )
+
+    def obstacle(self) -> str:
+        """Return why this node in replicated mode would refuse the request; empty if it would not."""
+        keyspace = self._node.replica.keyspace
+        if obstacle := self._deployment_obstacle():
+            return obstacle
+        if keyspace.imports.is_open() or keyspace.restore.is_open():
+            return f"{split_obstacle(keyspace)}: complete it first"
+        if used := [str(db) for db, each in enumerate(keyspace.databases) if db and each.size()]:
+            return (
+                f"a cluster has only database 0, but there are keys in database {', '.join(used)}: "
+                "move them with MOVE, or delete them with FLUSHDB"
+            )
+        return ""
+
+    def _deployment_obstacle(self) -> str:
+        view, config, voters = self._view, self._node.config, self._node.replica.raft.voters
+        if view.semantics < SPLIT_SEMANTICS:
+            return "the nodes still behave as an older release: run respkv cluster upgrade first"
+        up = {view.own_number, *view.reachable_peers()}
+        if not view.live_leader(0) or 2 * len(up.intersection(voters)) <= len(voters):
+            return NO_QUORUM
+        others = min(config["cluster-replication-factor"], len(voters)) // 2
+        if config["min-replicas-max-lag"] and config["min-replicas-to-write"] > others:
+            return f"partitions would have too few replicas: set min-replicas-to-write to {others}"
+        return ""
+
+    def _begin(self, answered: Answered) -> None:
+        node = self._node
+        if node.in_cluster_mode:
+            answered(OK)
+        elif obstacle := self.obstacle():
+            answered(refusal(obstacle))
+        else:
+            self._requests.append(answered)
+            if len(self._requests) == 1:
+                # Otherwise the entry could commit long after a leader without a quorum has failed.
+                node.confirm_users(lambda led: node.call_soon(lambda: self._hold_clients(led)))
+
+    def _hold_clients(self, has_quorum: bool) -> None:
+        runtime = self._node.runtime
+        if not (has_quorum or self._node.in_cluster_mode):
+            self._end(refusal(NO_QUORUM))
+            return
+        self._began_ms, self._serial = runtime.monotonic_ms(), 0
+        self._node.sharding_pause.begin(runtime.now_ms() + TIMEOUT_MS, everything=True)
+        self._poll()
+
+    def _poll(self) -> None:
+        node, replica = self._node, self._node.replica
+        waited_ms = node.runtime.monotonic_ms() - self._began_ms
+        if node.in_cluster_mode:
+            self._end(OK)
+        elif not replica.serving or waited_ms > TIMEOUT_MS:
+            self._end(CommandError(OUTCOME_UNKNOWN))
+        elif 0 < self._serial <= replica.proposals.done_serial:
+            self._end(refusal(self.obstacle() or "the leader was busy: try again"))
+        else:
+            is_drained = not any([isinstance(each, Session) for each in replica.waiting_clients()])
+            if not self._serial and (is_drained or waited_ms > DRAIN_MS):
+                command, term = internal_command(b"RESPKV.SPLIT"), b"%d" % replica.leading_term
+                self._serial = replica.log_fence(command, SHARD, term)
+            node.call_later(POLL_SECONDS, self._poll)
+
+    def _end(self, reply: str | CommandError) -> None:
+        requests, self._requests = self._requests, []
+        self._node.sharding_pause.end()
+        for answered in requests:
+            answered(reply)
