@@ -77,6 +77,7 @@ class FeedCluster(ScalingCluster):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
+        self.with_splits = False  # a reader knows one stream
         for number in range(READERS):
             reader = ListReader(self.world, number, self.partitions)
             self.clients[number] = SimulatedClient(self, number, reader)

@@ -22,12 +22,14 @@ def main() -> int:
     parser = parser_of("tests.simulation", 60)
     parser.add_argument("--profile", choices=PROFILES, help="only the seeds that have this one")
     parser.add_argument("--share", choices=SHARES, help="only the seeds that have this as well")
+    parser.add_argument("--splits", action="store_true", help="only the seeds that split")
     arguments = parser.parse_args()
     seeds = [
         seed
         for seed in seeds_of(arguments)
         if arguments.profile in (None, profile_of(seed))
         and arguments.share in (None, share_of(seed))
+        and (not arguments.splits or Cluster(seed).with_splits)
     ]
     started = time.monotonic()
     totals = add_up(Cluster, seeds, arguments)

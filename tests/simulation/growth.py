@@ -12,6 +12,7 @@ SHOWN = (
         "admin requests refused",
         "nodes removed",
         "replicas moved",
+        "splits",
         "leaders",
     ),
     *("snapshots installed", "ok", "failed", "unknown"),

@@ -99,6 +99,10 @@ MUST_HAPPEN = (
     "script messages published",
     "marks read",
     "marks listed",
+    "splits",
+    "splits aborted",
+    "splits replayed",
+    "splits finished by a later leader",
 )
 FAULTS = (
     "wiped nodes",

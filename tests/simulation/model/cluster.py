@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from respkv.cluster.topology import Topology
-from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.core.reads import LONG_ON_FOLLOWER
 from respkv.replica.replica import Replica
@@ -18,6 +18,7 @@ from tests.simulation.model.node import SimulatedNode
 from tests.simulation.model.poison_entries import PoisonEntryFaults
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import misplaced_files
+from tests.simulation.model.splits import Splits, may_split
 from tests.simulation.model.wrong_clocks import DeadlineChecks
 from tests.simulation.workloads.blocking import BLOCKING_CLIENTS, BlockingWorkload
 from tests.simulation.workloads.clients import CallSource, SimulatedClient
@@ -50,13 +51,19 @@ class Cluster(Machines[SimulatedNode]):
         self, seed: int, spares: int = 0, shapes: Sequence[Shape] = (), calm: bool = False
     ) -> None:
         world = World(seed)
+        is_shape_free = not (shapes or calm)
         shapes = shapes or (FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES)
-        self.size, self.partitions, self.databases = shapes[world.rng.below(len(shapes))]
+        self.size, partitions, self.databases = shapes[world.rng.below(len(shapes))]
         super().__init__(world, self.size + spares)
+        self.with_splits = is_shape_free and partitions > 1 and may_split(seed)
+        self.set_layout(
+            Layout(world.between(1, partitions // 2) if self.with_splits else partitions)
+        )
+        self.splits = Splits(self)
         self.invariants = Invariants(self)
         self.workload = Workload(self.world)
         self.workload.databases = self.databases
-        if self.partitions > 1:
+        if partitions > 1:
             self.workload.families *= 2
         self.faults = Faults(self, calm)
         numbers = range(1, self.size + spares + 1)
@@ -79,9 +86,15 @@ class Cluster(Machines[SimulatedNode]):
         self.expected_errors: set[bytes] = {LONG_ON_FOLLOWER}  # refusals that begin with ERR
         self.served: set[int] = set()  # partitions in which an operation succeeded recently
 
+    def set_layout(self, layout: Layout) -> None:
+        """Record the partitions that exist by the committed entries."""
+        self.layout = layout
+        self.partitions: int = layout.count
+        self.partition_of_slot = layout.partition_of_slot()
+
     def partition_of(self, key: bytes) -> int:
         """Return the partition that holds a key."""
-        return slot_of(key) * self.partitions // SLOTS
+        return self.partition_of_slot[slot_of(key)]
 
     def replicas(self, partition: int) -> list[Replica]:
         """Return the replicas of a partition on the running nodes."""
@@ -140,6 +153,8 @@ class Cluster(Machines[SimulatedNode]):
         self._check()
 
     def _start(self) -> None:
+        if self.with_splits:
+            self.splits.start()
         self.faults.limits.apply()
         self.faults.start()
         for node in self.nodes.values():
@@ -150,6 +165,7 @@ class Cluster(Machines[SimulatedNode]):
     def _check(self) -> None:
         for node in self.nodes.values():
             node.count_events()
+        self.splits.check_ended()
         self._check_healed()
         self._check_files()
         self.invariants.check_durability()

@@ -42,7 +42,7 @@ class Faults:
         self.losses = (0, 5, 30)[pick(3)]
         self.duplications = (0, 10, 50)[pick(3)]
         self.straggles = (0, 10, 50)[pick(3)]
-        self.splits = (0, 100)[pick(2)]
+        self.frame_splits = (0, 100)[pick(2)]
         self.depositions = 0  # isolation of a newly elected leader
         self.transfers = 100  # leadership transfers, if the drawn node leads a partition
         self.destructions = (0, 0, 2)[pick(3)]  # deletion of one node's log
@@ -93,7 +93,7 @@ class Faults:
         network.loss = self.losses
         network.duplication = self.duplications
         network.straggling = self.straggles
-        network.splitting = self.splits
+        network.splitting = self.frame_splits
         for node in self.cluster.nodes.values():
             node.skew_ms = world.between(-self.skew_ms, self.skew_ms)
             node.speed_per_mille = 1000 + world.between(-self.drift_per_mille, self.drift_per_mille)
@@ -138,22 +138,20 @@ class Faults:
             return
         world = self.world
         world.after(world.between(50, 400) * MILLISECOND, self._next)
-        node = self._any_node()
+        node = self.any_node()
         if world.happens(self.crashes) and node.alive:
             if world.happens(500):
                 node.crash(power_loss=world.happens(700))
             else:
                 node.disk.crash_at = node.disk.operations + world.between(0, 6)
         if world.happens(self.pauses):
-            self._pause(node, world.between(100, 3000))
+            self.pause(node, world.between(100, 3000))
         if world.happens(self.cuts):
             self._cut_link()
         if world.happens(self.transfers) and node.led:
-            world.count("transfers")
-            led, to = self._transfer_of(node)
-            node.handle(lambda: node.transfer_leadership(led.partition, to))
+            self.transfer(node)
             if self.leases and world.happens(500):
-                self._deafen(node)
+                self.deafen(node)
         if world.happens(self.overtakings) and node.led:
             self._overtake(node)
         if world.happens(self.jumps):
@@ -164,7 +162,7 @@ class Faults:
         if world.happens(self.destructions) and self._may_lose(node):
             node.destroy_log()
         if world.happens(self.full_disks):
-            self._fill_disk(node)
+            self.fill_disk(node)
         if world.happens(self.saves) and node.booted:
             node.handle(node.save)
         if world.happens(self.shortages) and node.booted:
@@ -175,6 +173,12 @@ class Faults:
         if world.happens(self.slow_disks):
             node.sync_us = (50, world.between(2000, 300_000))
 
+    def transfer(self, node: "SimulatedNode") -> None:
+        """Transfer the leadership of one of the partitions that a node leads."""
+        self.world.count("transfers")
+        led, to = self._transfer_of(node)
+        node.handle(lambda: node.transfer_leadership(led.partition, to))
+
     def _transfer_of(self, node: "SimulatedNode") -> tuple[Replica, int]:
         """Choose a partition that the node leads, and a transfer target."""
         below = self.world.rng.below
@@ -182,7 +186,7 @@ class Faults:
         others = [voter for voter in led.raft.voters if voter != node.number]
         return led, others[below(len(others))]
 
-    def _any_node(self) -> "SimulatedNode":
+    def any_node(self) -> "SimulatedNode":
         return self.cluster.nodes[self.world.between(1, len(self.cluster.nodes))]
 
     def booting(self, node: "SimulatedNode") -> None:
@@ -196,7 +200,7 @@ class Faults:
 
     def _wipe(self) -> None:
         """Wipe one node's disk permanently, once the cluster has bootstrapped."""
-        node = self._any_node()
+        node = self.any_node()
         if self._may_lose(node):
             node.wipe()
         elif not self.over:
@@ -208,7 +212,7 @@ class Faults:
         others = [other for other in self.cluster.nodes.values() if other is not node]
         return node.booted and any([each.has_joined for each in others]) and not (lost or self.over)
 
-    def _pause(self, node: "SimulatedNode", milliseconds: int) -> None:
+    def pause(self, node: "SimulatedNode", milliseconds: int) -> None:
         if node.alive and not node.paused:
             self.world.count("pauses")
             node.paused = True
@@ -216,7 +220,7 @@ class Faults:
 
     def _cut_link(self) -> None:
         world = self.world
-        one = self._any_node().id
+        one = self.any_node().id
         if world.happens(300):
             links = {(one, 1 + one % len(self.cluster.nodes))}
             self.cluster.network.cut |= links
@@ -228,7 +232,7 @@ class Faults:
             world.between(100, 5000) * MILLISECOND, lambda: self.cluster.network.heal(links)
         )
 
-    def _deafen(self, node: "SimulatedNode") -> None:
+    def deafen(self, node: "SimulatedNode") -> None:
         """Drop a node's inbound messages for a while, so it misses the outcome of its transfer."""
         self.world.count("one-way cuts")
         links = {(other, node.id) for other in self.cluster.nodes if other != node.id}
@@ -245,7 +249,7 @@ class Faults:
         self.world.count("transfers lost")
         self._cut_for({(one.id, other) for one in minority for other in majority}, 1000)
         for one in minority:
-            self.world.after(30 * MILLISECOND, partial(self._pause, one, 1000))
+            self.world.after(30 * MILLISECOND, partial(self.pause, one, 1000))
         self._cut_for({(other, minority[1].id) for other in majority}, 1000)
 
         def transfer_again() -> None:
@@ -254,7 +258,7 @@ class Faults:
 
         self.world.after(750 * MILLISECOND, transfer_again)
 
-    def _fill_disk(self, node: "SimulatedNode") -> None:
+    def fill_disk(self, node: "SimulatedNode") -> None:
         """Leave little or no free disk space for a while."""
         world = self.world
         node.disk.capacity = node.disk.used + world.between(0, 40_000)
@@ -338,7 +342,7 @@ class Faults:
         self.world.count("reads confirmed late")
         frozen_ms = self.world.between(1500, 3000)
         self._cut_for({(node.id, other) for other in self.cluster.nodes}, frozen_ms)
-        self.world.after(10 * MILLISECOND, lambda: self._pause(node, frozen_ms))
+        self.world.after(10 * MILLISECOND, lambda: self.pause(node, frozen_ms))
 
     def _cut_for(self, links: set[tuple[int, int]], milliseconds: int) -> None:
         self.cluster.network.cut |= links
@@ -379,7 +383,7 @@ class Faults:
         def stop() -> None:
             if not self.over:
                 network.cut |= links
-                self._pause(node, pause_ms)
+                self.pause(node, pause_ms)
 
         world.after(deaf_ms * MILLISECOND, stop)
         world.after(healed_ms * MILLISECOND, lambda: network.heal(links))
@@ -400,7 +404,8 @@ class Faults:
 def _calm(faults: Faults) -> None:
     """No random faults, so that a scenario can inject its own and measure the response."""
     faults.over = True
-    faults.losses = faults.duplications = faults.straggles = faults.splits = faults.skew_ms = 0
+    faults.losses = faults.duplications = faults.straggles = faults.frame_splits = 0
+    faults.skew_ms = 0
     faults.drift_per_mille = 10
     faults.election_timeouts_ms = (600,)
     faults.cluster.workload.clients = 3
@@ -414,7 +419,7 @@ def _mixed(faults: Faults) -> None:
 def _depositions(faults: Faults) -> None:
     """Leaders are deposed right after their election, and appends carry one entry each."""
     faults.depositions = 900
-    faults.splits = 1000
+    faults.frame_splits = 1000
     faults.limits.append_entries = 1
     faults.crashes = (0, 30)[faults.world.rng.below(2)]
     faults.pauses = faults.cuts = faults.full_disks = faults.disk_errors = 0
@@ -480,7 +485,7 @@ def _weather(faults: Faults) -> None:
     faults.with_bit_flips = True
     faults.losses = faults.duplications = faults.straggles = 150
     faults.cuts = 120
-    faults.splits = 500
+    faults.frame_splits = 500
     faults.limits.append_entries = 2
 
 

@@ -8,10 +8,12 @@ from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.entry_log import EntryLog
 from respkv.consensus.raft import LEADER
 from respkv.entry import Entry
+from respkv.keyspace.slots import SLOTS
 from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
 from respkv.replica.core.reads import LEASE_MS
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.saved_states import INHERITED_INDEX
 from respkv.simulation.violation import Violation
 from tests.simulation.model.saved_states import Replay
 from tests.simulation.model.watched_replica import WatchedReplica
@@ -34,7 +36,9 @@ class PartitionInvariants:
         self.applied_index = 0
         self._committed_in: dict[int, int] = {}  # index → a term in which it was committed
         self.digests: dict[int, bytes] = {}
-        self.replay = Replay(partition)
+        self.replay = Replay(
+            partition, range(SLOTS) if partition == METADATA else cluster.layout.slots[partition]
+        )
         self.votes: dict[int, tuple[int, int]] = {}  # member → the term and vote that it has sent
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
@@ -179,12 +183,19 @@ class Invariants:
         self.initial_cluster = b""  # the confirmed initial cluster, encoded
         self.syncs_before_ack = True  # false while a node runs with appendfsync everysec
         self._committed = 0
+        self._unsaved: dict[int, tuple[int, int, int]] = {}  # parent → index, child, its voters
 
     # --- partitions ----------------------------------------------------------------------------
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
         """Observe every entry that a replica applies from now on."""
         self.partitions[replica.partition].watch(node, replica)
+
+    def add_child(self, child: int, parent: Replica, index: int) -> None:
+        """Put the partition that the parent's entry `index` has created under the invariants."""
+        self.partitions[child] = PartitionInvariants(self.cluster, child)
+        self.partitions[parent.partition].replay.children[index] = self.partitions[child].replay
+        self._unsaved[parent.partition] = index, child, len(parent.raft.voters)
 
     def check(self, node: "SimulatedNode") -> None:
         """Check the leaders on a node; called after each of its steps."""
@@ -201,6 +212,9 @@ class Invariants:
         """Compare a snapshot's digest with the others at the same index, and later with the log."""
         self.partitions[partition].replay.digests[index] = digest
         self.partitions[partition].state_seen(node, index, digest)
+        if partition in self._unsaved and index >= self._unsaved[partition][0]:
+            _, child, voters = self._unsaved.pop(partition)
+            self._check_child_saved(child, voters)
 
     # --- disks ---------------------------------------------------------------------------------
 
@@ -230,6 +244,17 @@ class Invariants:
                     f"entry {one.applied_index} of partition {partition} was acknowledged and is "
                     f"only on the disks of nodes {holding}"
                 )
+
+    def _check_child_saved(self, child: int, voters: int) -> None:
+        """Check that a majority of a child can do without the log that its parent will truncate."""
+        saved = [
+            node.id
+            for node in self.cluster.nodes.values()
+            for disk in self._durable_contents(node)
+            if child in disk and disk[child].snapshot_index > INHERITED_INDEX
+        ]
+        if 2 * len(saved) <= voters:
+            raise Violation(f"only nodes {saved} have saved partition {child} before its parent")
 
     def _configurations(self, partition: int) -> list[Configuration]:
         """Return all configurations in effect: a new one takes effect before it is committed."""

@@ -2,6 +2,7 @@
 
 from respkv.consensus import raft
 from respkv.keyspace.cache import value_records
+from respkv.node.split import leader
 from respkv.replica.core import execution, writes
 from respkv.replica.protocol import snapshot_transfer
 from respkv.scripts import lua_state
@@ -11,6 +12,7 @@ SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
 ENTRY_BYTES = writes.ENTRY_BYTES_MAX
 READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
+SPLIT_KEYS = leader.STEP_KEYS
 
 
 class Limits:
@@ -21,6 +23,7 @@ class Limits:
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
         self.attached_elements = ATTACHED_ELEMENTS
+        self.split_keys = SPLIT_KEYS
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
     def apply(self) -> None:
@@ -30,4 +33,5 @@ class Limits:
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
+        vars(leader)["STEP_KEYS"] = self.split_keys
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

@@ -58,7 +58,7 @@ class SimulatedNode(Machine):
             "cluster-peers" if number <= cluster.size else "cluster-join": addresses_of(
                 cluster.size
             ),
-            "cluster-partitions": f"{cluster.partitions}",
+            "cluster-partitions": f"{cluster.layout.initial}",
             "cluster-enabled": "yes" if cluster.databases == 1 else "no",
             "databases": f"{cluster.databases}",
             "read-consistency": "lease" if cluster.faults.leases else "readindex",

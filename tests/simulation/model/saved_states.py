@@ -1,8 +1,10 @@
 """Checks of checkpoints: they hold what the log gives, are durable, and leave no files behind."""
 
 from respkv.entry import Entry
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, checkpoints, snapshots
 from respkv.replica.apply.replay import apply_entry
 from respkv.simulation.host import DIRECTORY
@@ -15,21 +17,56 @@ from respkv.storage.volume import owner_of
 class Replay:
     """A partition's committed entries, and the digests of all its checkpoints."""
 
-    def __init__(self, partition: int) -> None:
+    def __init__(self, partition: int, slots: range) -> None:
         self.partition = partition
         self.databases = 0  # before the first entry
         self.entries: list[Entry] = []
         self.digests: dict[int, bytes] = {}
+        self.children: dict[int, Replay] = {}  # by the index of the split
+        self._slots = slots
+        self._inherited: Keyspace | None = None
 
     def check(self) -> None:
-        """Apply the entries to a keyspace that has no files, and compare each digest."""
-        keyspace = Keyspace(max(self.databases, 1))
-        for entry in self.entries[: max(self.digests, default=0)]:
-            apply_entry(keyspace, entry)
+        """Apply the entries to a keyspace that has no files, and compare each digest.
+
+        A parent must be checked before its children.
+        """
+        keyspace = self._inherited or Keyspace(max(self.databases, 1))
+        keyspace.node.child_backing = lambda _: Backing()
+        end = None if self.children or self._inherited else max(self.digests, default=0)
+        for entry in self.entries[:end]:
+            keyspace.local.changed = []
+            if entry.index in self.children:
+                self._split(keyspace, entry, self.children[entry.index])
+            else:
+                apply_entry(keyspace, entry)
+            for key in keyspace.local.changed:
+                if isinstance(key, bytes) and slot_of(key) not in self._slots:
+                    raise Violation(f"partition {self.partition} writes the foreign key {key!r}")
             if entry.index in self.digests and self.digests[entry.index] != state_digest(keyspace):
                 raise Violation(
                     f"checkpoint {entry.index} of partition {self.partition} differs from the log"
                 )
+
+    def _split(self, keyspace: Keyspace, entry: Entry, child: "Replay") -> None:
+        """Check that each side has exactly the keys of its slots, unchanged."""
+        self._slots = range(self._slots.start, child._slots.start)
+        before = load_state(dump_state(keyspace))
+        apply_entry(keyspace, entry)
+        child._inherited, keyspace.split_off = keyspace.split_off, None
+        for side, state in ((self, keyspace), (child, child._inherited)):
+            if state is None or _content(state, range(SLOTS)) != _content(before, side._slots):
+                raise Violation(f"a split has changed the keys of partition {side.partition}")
+
+
+def _content(keyspace: Keyspace, slots: range) -> bytes:
+    """Return a digest of the clients' keys in these slots, whatever their order."""
+    ordered = Keyspace(1)
+    items = load_state(dump_state(keyspace)).databases[0].iter_items()
+    for key, value, deadline_ms in sorted(items, key=lambda item: item[0]):
+        if slot_of(key) in slots and not key.startswith(b"__feed__"):
+            ordered.store(0, key, value, deadline_ms)
+    return state_digest(ordered)
 
 
 def check_durable(node: Machine, partition: int, index: int) -> None:

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, cast
 
 from respkv.clock import SeededRng, seed_of
+from respkv.commands.table import Command
 from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
@@ -84,13 +85,24 @@ class WatchedReplica(Replica):
 
     def _apply(self, entry: Entry, runs: list[Run] | None) -> int:
         self._invariants.check_entry(self._host, self, entry)
+        split = self.keyspace.split
+        partitions, was_copying = split.partitions, split.halves is not None
         applied = super()._apply(entry, runs)
+        if split.partitions != partitions:
+            self._host.simulation.splits.finished(self._host, self, entry)
+        elif was_copying and split.halves is None:
+            self._host.world.count("splits aborted")
         self._change_forms()
         self._check_proposal_queue()
         self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0 and not self._host.has_bit_flips:  # it would find them
             self._invariants.state_seen(self._host, entry.index, state_digest(self.keyspace))
         return applied
+
+    def log_alone(self, command: Command, *arguments: bytes) -> int:
+        """Let faults strike at a step of a split."""
+        self._host.simulation.splits.step_logged(self._host, arguments[0])
+        return super().log_alone(command, *arguments)
 
     def _check_proposal_queue(self) -> None:
         """Check invariants 1, 2, 4 and 5 of `ProposalQueue`; `_check_open_batches` checks 3."""

@@ -5,7 +5,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from respkv.errors import CommandError
-from respkv.keyspace.slots import SLOTS
 from respkv.scripts.lua_state import KILLED
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.violation import Violation
@@ -118,7 +117,10 @@ class SimulatedClient:
 
     def expects_here(self, key: bytes) -> bool:
         """Return whether the client believes that its node leads the key's partition."""
-        return self._leaders.get(self.cluster.partition_of(key)) == self._node_id
+        partition, layout = self.cluster.partition_of(key), self.cluster.layout
+        while partition >= layout.initial and partition not in self._leaders:
+            partition = layout.parent_of(partition)  # the client does not know of the split
+        return self._leaders.get(partition) == self._node_id
 
     def _next_soon(self) -> None:
         if not self._about_to_send:
@@ -211,7 +213,7 @@ class SimulatedClient:
             self.world.count("redirections")
             _, slot, address = error.text.split()
             self._node_id = int(address.rpartition(b":")[2]) - PORT_BASE
-            self._leaders[int(slot) * self.cluster.partitions // SLOTS] = self._node_id
+            self._leaders[self.cluster.partition_of_slot[int(slot)]] = self._node_id
         else:
             self._node_id = self._any_node()
 

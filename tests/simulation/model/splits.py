@@ -1,0 +1,120 @@
+"""An operator requests and cancels splits, and faults strike at their critical moments."""
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from respkv.entry import Entry
+from respkv.keyspace.slots import Layout
+from respkv.replica.replica import Replica
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND
+
+if TYPE_CHECKING:
+    from tests.simulation.model.cluster import Cluster
+    from tests.simulation.model.node import SimulatedNode
+
+PARTITIONS = 4  # in the end
+FIRST_REQUEST_MS = (4_000, 16_000)
+BETWEEN_REQUESTS_MS = (200, 4_000)
+CANCELS = 30  # per mille of the logged steps
+
+
+def may_split(seed: int) -> bool:
+    """Return whether a seed splits, if its cluster can. Seven is coprime to the other cycles."""
+    return seed % 7 < 4
+
+
+class Splits:
+    """The splits of one run."""
+
+    def __init__(self, cluster: "Cluster") -> None:
+        self._cluster = cluster
+        self._world = cluster.world
+        self._strikes = 0  # per mille of the critical moments
+        self._applied: set[tuple[int, int]] = set()  # node and child
+
+    def start(self) -> None:
+        """Schedule the requests."""
+        world = self._world
+        self._strikes = (0, 150, 400)[world.rng.below(3)]
+        self._cluster.faults.limits.split_keys = (1, 2, 8)[world.rng.below(3)]
+        world.after(world.between(*FIRST_REQUEST_MS) * MILLISECOND, self._request)
+
+    def _request(self) -> None:
+        world, count = self._world, self._cluster.partitions
+        if count < PARTITIONS and not self._cluster.faults.over:
+            world.after(world.between(*BETWEEN_REQUESTS_MS) * MILLISECOND, self._request)
+            self._submit([b"PARTITIONS", b"%d" % min(2 * count, PARTITIONS)])
+
+    def _submit(self, order: list[bytes]) -> None:
+        node = self._cluster.faults.any_node()
+        if node.booted and not node.paused:
+            node.handle(lambda: node.member.metadata.submit(order, lambda _: None))
+
+    def check_ended(self) -> None:
+        """Check that every node knows of every split, and that none is unfinished."""
+        cluster, topology = self._cluster, self._cluster.topology()
+        if not topology.partitions == topology.wanted_partitions == cluster.partitions:
+            raise Violation(
+                f"after healing there are {cluster.partitions} partitions; the topology has "
+                f"{topology.partitions} and wants {topology.wanted_partitions}"
+            )
+        for node in cluster.nodes.values():
+            if node.booted and node.number in topology.members:
+                is_copying = any([each.keyspace.split.halves for each in node.replicas()])
+                if is_copying or node.member.view.partitions != cluster.partitions:
+                    raise Violation(f"after healing a split is unfinished on node {node.id}")
+
+    # --- critical moments ----------------------------------------------------------------------
+
+    def step_logged(self, node: "SimulatedNode", step: bytes) -> None:
+        """Possibly cancel the split, or strike while its last step is uncommitted."""
+        world = self._world
+        world.count("split steps")
+        if not self._cluster.faults.over and world.happens(CANCELS):
+            world.after(0, lambda: self._submit([b"CANCEL"]))
+        if step == b"FINISH" or world.happens(100):
+            self._may_strike(node, 3)
+
+    def finished(self, node: "SimulatedNode", parent: Replica, entry: Entry) -> None:
+        """Record a split that a replica has applied, and possibly strike before the child is saved."""
+        cluster, count = self._cluster, parent.keyspace.split.partitions
+        if count > cluster.partitions:
+            self._world.count("splits")
+            self._world.count("splits finished by a later leader", parent.raft.term > entry.term)
+            cluster.set_layout(Layout(cluster.layout.initial, count))
+            cluster.invariants.add_child(count - 1, parent, entry.index)
+        if (node.id, count) in self._applied:
+            self._world.count("splits replayed")
+        else:
+            self._applied.add((node.id, count))
+            self._may_strike(node, (3, 30, 300)[self._world.rng.below(3)])
+
+    def _may_strike(self, node: "SimulatedNode", within_ms: int) -> None:
+        world = self._world
+        if world.happens(self._strikes):
+            world.after(world.between(0, within_ms * MILLISECOND), partial(self._strike, node))
+
+    def _strike(self, node: "SimulatedNode") -> None:
+        world, faults = self._world, self._cluster.faults
+        if faults.over or not node.booted:
+            return
+        world.count("faults aimed at splits")
+        kind = world.rng.below(8)
+        if kind == 0:
+            for each in self._cluster.nodes.values():
+                each.crash(power_loss=True)
+        elif kind == 1:
+            node.crash(power_loss=world.happens(700))
+        elif kind == 2:
+            node.disk.crash_at = node.disk.operations + world.between(0, 30)
+        elif kind == 3:
+            faults.pause(node, world.between(100, 3000))
+        elif kind == 4:
+            faults.fill_disk(node)
+        elif kind == 5:
+            node.handle(node.save)
+        else:
+            faults.deafen(node)
+            if node.led:
+                faults.transfer(node)
