@@ -13,6 +13,7 @@ from typing import Any, Self
 
 import redis
 
+from respkv.cluster.replacements import joined_node_number
 from respkv.config import Config
 from respkv.errors import CommittedEntryConflict
 from respkv.log.damage import ForeignDirectory
@@ -262,6 +263,18 @@ class SimulatedCluster(Cluster[SimulatedNode]):
             if error is not None:
                 raise error
         assert self.errors_logged() == []
+
+    def start_joining_node(self) -> str:
+        """Append a node with the first one's options that asks to join; return its id."""
+        network, number = self._network, len(self.nodes) + 1
+        options = {**self.nodes[0].machine.options, "cluster-join": addresses_of(1)}
+        del options["cluster-peers"]
+        machine = network.nodes[number] = _Machine(network, number, options)
+        self.nodes.append(SimulatedNode(network, number))
+        machine.boot()
+        node_id = machine.member.membership.node_id
+        network.machine_of[joined_node_number(node_id)] = number
+        return node_id
 
     def spawn(self, work: Callable[[], Any]) -> Task:
         """Run a client concurrently with the test, starting when the test next waits."""

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
 from respkv.cluster.replacements import MemberList
 from respkv.cluster.ring import RingNode, place
 from respkv.cluster.topology import METADATA, Topology, first_topology, founders_of
@@ -16,9 +16,14 @@ def new_member(rng: random.Random, zone: str) -> Member:
     return member(rng.getrandbits(160), zone)
 
 
-def bootstrapped(rng: random.Random, nodes_by_zone: dict[str, int], replicas: int = 3) -> Topology:
+def bootstrapped(
+    rng: random.Random,
+    nodes_by_zone: dict[str, int],
+    replicas: int = 3,
+    version: int = RING_PLACEMENT,
+) -> Topology:
     members = [new_member(rng, zone) for zone in Counter(nodes_by_zone).elements()]
-    initial = InitialCluster("c", 16, replicas, members)
+    initial = InitialCluster("c", 16, replicas, members, placement_version=version)
     member_list = MemberList(initial, [])
     founders = founders_of(first_topology(initial, member_list, []))
     return first_topology(initial, member_list, founders)
@@ -38,20 +43,24 @@ def assert_any_zone_may_be_lost(topology: Topology) -> None:
     assert (topology.critical_zones(), topology.count_zone_violations()) == ([], 0)
 
 
-def test_a_new_cluster_survives_the_loss_of_any_host() -> None:
+@pytest.mark.parametrize("version", [RING_PLACEMENT, COPYSET_PLACEMENT])
+def test_a_new_cluster_survives_the_loss_of_any_host(version: int) -> None:
     rng = random.Random(1)
     for _ in range(80):
         hosts = {
             f"h{host}": rng.choice((1, 1, 2, 4, 4)) for host in range(rng.choice((3, 3, 4, 6)))
         }
-        assert_any_zone_may_be_lost(bootstrapped(rng, hosts))
+        assert_any_zone_may_be_lost(bootstrapped(rng, hosts, version=version))
 
 
+@pytest.mark.parametrize("version", [RING_PLACEMENT, COPYSET_PLACEMENT])
 @pytest.mark.parametrize("seed", range(12))
-def test_a_cluster_survives_the_loss_of_any_host_after_nodes_join_and_leave(seed: int) -> None:
+def test_a_cluster_survives_the_loss_of_any_host_after_nodes_join_and_leave(
+    seed: int, version: int
+) -> None:
     rng = random.Random(seed)
     hosts = ["a", "b", "c", "d"][: rng.randint(3, 4)]
-    topology = bootstrapped(rng, dict.fromkeys(hosts[: rng.randint(1, 3)], 3))
+    topology = bootstrapped(rng, dict.fromkeys(hosts[: rng.randint(1, 3)], 3), version=version)
     for _ in range(14):
         number = rng.choice(sorted(topology.members))
         change = rng.choice(("add", "add", "add", "remove", "lose", "drain", "replace"))

@@ -1,6 +1,6 @@
 """Builds topologies, and completes their moves."""
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.initial_cluster import RING_PLACEMENT, InitialCluster, Member
 from respkv.cluster.replacements import MemberList
 from respkv.cluster.topology import Topology, first_topology
 
@@ -12,10 +12,14 @@ def member(number: int, zone: str = "") -> Member:
 
 
 def topology_of(
-    nodes: int, zones: int = 0, replicas: int = 3, partitions: int = PARTITIONS
+    nodes: int,
+    zones: int = 0,
+    replicas: int = 3,
+    partitions: int = PARTITIONS,
+    version: int = RING_PLACEMENT,
 ) -> Topology:
     members = [member(number, f"z{number % zones}" if zones else "") for number in range(nodes)]
-    initial = InitialCluster("c", partitions, replicas, members)
+    initial = InitialCluster("c", partitions, replicas, members, placement_version=version)
     return first_topology(initial, MemberList(initial, []), list(range(1, min(nodes, 3) + 1)))
 
 
