@@ -1,19 +1,17 @@
 """The tool's side of RESPKV.RESTORE: batches that apply once, and only while this run is the latest."""
 
-import json
 import secrets
-from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Any, Final
 
-from respkv.cluster.view import first_slot
 from respkv.errors import NeedsUpgrade
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.base import PIECE_BYTES, Command
 from respkv.remote.client import Refused, pack_command
+from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.pipeline import Pipeline
 from respkv.remote.refusals import code_of, is_unknown_command
-from respkv.remote.router import Router, routing_keys
+from respkv.remote.router import Router
 
 COMMAND: Final = b"RESPKV.RESTORE"
 MARKER: Final = b"respkv:restore:unfinished"
@@ -31,16 +29,16 @@ class Fence:
         self._router = router
         self._pipeline = Pipeline(router)
         self._run = secrets.token_hex(8)
-        count = json.loads(router.call(b"RESPKV.BACKUP", b"STATUS"))["partitions"]
-        self._first_slots = [first_slot(each, count) for each in range(count)]
+        layout = layout_of(read_status(router.call))
+        self._partition_of_slot = layout.partition_of_slot()
+        self._serials = [0] * layout.count
         # The marker's partition is taken first and released last, so it decides between two runs.
         self._keys = {self._partition_of(MARKER): MARKER}
-        for partition, key in enumerate(routing_keys(count)):
+        for partition, key in enumerate(routing_keys(layout)):
             self._keys.setdefault(partition, key)
         self._versions = {
             key: router.call(COMMAND, b"VERSION", key, key=key) for key in self._keys.values()
         }
-        self._serials = [0] * count
         self._queued: dict[int, list[bytes]] = {}
         self._queued_bytes = 0
 
@@ -88,8 +86,7 @@ class Fence:
         return COMMAND, b"ABORT", temporary, self._run.encode()
 
     def _partition_of(self, key: bytes) -> int:
-        firsts = self._first_slots
-        return bisect_right(firsts, slot_of(key)) - 1 if len(firsts) > 1 else 0
+        return self._partition_of_slot[slot_of(key)] if len(self._serials) > 1 else 0
 
     def _send(self) -> None:
         for partition, commands in self._queued.items():

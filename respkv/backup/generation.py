@@ -10,9 +10,10 @@ from dataclasses import asdict, dataclass, field
 from typing import Final
 
 from respkv.backup.errors import BackupError, Damaged
-from respkv.backup.log_range import LogRange, Position
+from respkv.backup.log_range import SPLIT_OFF, LogRange, Position
 from respkv.backup.objects import read_object, write_object
 from respkv.backup.store.interface import Store
+from respkv.keyspace.slots import Layout
 
 _FOLDER: Final = re.compile(r"generation-(\d{8})")
 _ROUND_MS: Final = 250  # under load, a round also fetches entries that are about this much too new
@@ -43,6 +44,16 @@ class Head:
     total_bytes: int = 0
     gap: str = ""  # why the previous generation could not be continued
     has_password: bool = False  # whether the source asked its clients for one
+    initial_partitions: int = 0  # see `Layout`; 0 if no partition has split
+
+    @property
+    def layout(self) -> Layout:
+        """The slots of the partitions in `ranges`."""
+        return Layout(self.initial_partitions or len(self.ranges), len(self.ranges))
+
+    def is_inherited(self, partition: int) -> bool:
+        """Return whether a partition has no snapshot, because it has split off after the base."""
+        return 0 < self.initial_partitions <= partition and self.ranges[partition].base == SPLIT_OFF
 
     @property
     def later_writes_ms(self) -> int | None:
@@ -104,7 +115,10 @@ def _marker_name(number: int) -> str:
 
 def write_head(store: Store, head: Head) -> None:
     """Store a head, after all objects that it names."""
-    write_object(store, _head_name(head.number), [json.dumps(asdict(head)).encode()])
+    fields, version = asdict(head), 2 if head.initial_partitions else 1
+    if version == 1:
+        del fields["initial_partitions"]
+    write_object(store, _head_name(head.number), [json.dumps(fields).encode()], version)
 
 
 def read_head(store: Store, number: int) -> Head:

@@ -1,5 +1,6 @@
 """The part of a partition's history that a source holds: a base state and the entries after it."""
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
@@ -8,6 +9,7 @@ from respkv.entry import COMMANDS, VOID, Entry
 from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_header
 
 _CLOCK_COMMAND: Final = b"*2\r\n$12\r\nRESPKV.CLOCK\r\n"  # always an entry of its own
+_SPLIT_STEP: Final = re.compile(rb"\*\d+\r\n\$12\r\nRESPKV\.SPLIT\r\n\$\d\r\n(BEGIN|FINISH)")  # too
 
 
 class Position(NamedTuple):
@@ -18,6 +20,9 @@ class Position(NamedTuple):
     time_ms: int = 0
 
 
+SPLIT_OFF: Final = Position(1, 1, 0)  # a child's log begins after it; its parent's has the time
+
+
 def position_of(entry: Entry) -> Position:
     """Return an entry's position."""
     return Position(entry.index, entry.term, entry.time_ms)
@@ -26,6 +31,12 @@ def position_of(entry: Entry) -> Position:
 def changes_clock(entry: Entry) -> bool:
     """Return whether an entry sets a new offset between log time and Unix time."""
     return entry.kind == COMMANDS and entry.payload.startswith(_CLOCK_COMMAND)
+
+
+def split_step(entry: Entry) -> bytes:
+    """Return BEGIN or FINISH if an entry is that step of a split, or else nothing."""
+    match = _SPLIT_STEP.match(entry.payload) if entry.kind == COMMANDS else None
+    return match[1] if match else b""
 
 
 @dataclass

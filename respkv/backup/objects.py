@@ -16,7 +16,7 @@ from typing import Final
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.store.interface import Store
 
-VERSION: Final = 1
+VERSION: Final = 2  # only the head of a cluster that has split needs more than 1
 READ_AHEAD: Final = 8  # objects; hides the latency of a remote store
 _MAGIC: Final = b"RESPKVBK"
 _HEAD: Final = Struct("<8sI")
@@ -31,9 +31,9 @@ class NewerFormat(BackupError):
         super().__init__(f"{location} has {what}, written by a newer release: upgrade respkv")
 
 
-def write_object(store: Store, name: str, records: list[bytes]) -> int:
+def write_object(store: Store, name: str, records: list[bytes], version: int = 1) -> int:
     """Store records as one object, and return its size."""
-    parts = [_HEAD.pack(_MAGIC, VERSION)]
+    parts = [_HEAD.pack(_MAGIC, version)]
     for record in records:
         parts += (_SIZE.pack(len(record)), record)
     data = b"".join([*parts, _checksum(name, parts)])

@@ -4,22 +4,21 @@ A full restore marks the target with a key while it runs. The marker distinguish
 target from one with other data, and lets the same command continue with the same moment.
 """
 
-import gc
 import json
 from collections.abc import Callable
-from contextlib import closing
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
 from respkv.backup.fence import MARKER, Fence
-from respkv.backup.history.cut import Cut, replay
+from respkv.backup.history.cut import Cut
+from respkv.backup.history.replay import replay
 from respkv.backup.history.source import History
 from respkv.backup.key_writer import Existing, KeyWriter
 from respkv.backup.progress import progress_bar
-from respkv.backup.scratch import Scratch
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -36,8 +35,9 @@ from respkv.remote.capacity import (
     node_infos,
 )
 from respkv.remote.client import Refused, pack_command
+from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of
-from respkv.remote.router import Router, routing_keys
+from respkv.remote.router import Router
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
@@ -140,6 +140,7 @@ class Restore:
         self._needs_empty_target = False
         self._options = options
         self._now_ms = 0  # by the target's clock
+        self._partitions = 0  # that have been replayed
         self._libraries = Libraries()
         self._users = Users()
         self._forgotten = Forgotten()
@@ -170,10 +171,8 @@ class Restore:
             outcome.warnings.append("INFO is refused, so evictions would go unnoticed.")
         try:
             with progress_bar("restoring", None, " keys") as bar:
-                for position in range(len(self._history.partitions)):
-                    with closing(Scratch()) as scratch:
-                        self._restore_partition(position, scratch, writer, bar)
-                    gc.collect()  # only one partition's index is in memory at a time
+                consume = partial(self._restore_partition, writer, bar)
+                outcome.warnings.extend(replay(self._history, self._cut, consume))
         except BaseException:
             writer.abort()
             raise
@@ -205,17 +204,14 @@ class Restore:
             )
 
     def _restore_partition(
-        self, position: int, scratch: Scratch, writer: KeyWriter, bar: Any
+        self, writer: KeyWriter, bar: Any, keyspace: Keyspace, offset_ms: int
     ) -> None:
-        partitions, options = self._history.partitions, self._options
-        keyspace = replay(self._history, partitions[position], self._cut, scratch)
         databases = self._databases_of(keyspace)
-        if not (self.outcome.has_begun or options.is_dry_run):
+        if not (self.outcome.has_begun or self._options.is_dry_run):
             self._begin()
         keys = sum([database.size() for _, database in databases])
-        bar.total = (bar.n + keys) * len(partitions) // (position + 1)  # an estimate
-        # The log's last offset: if the clock was corrected after the cut, the earlier one is wrong.
-        offset_ms = partitions[position].log_range.offset_ms
+        self._partitions += 1
+        bar.total = (bar.n + keys) * len(self._history.partitions) // self._partitions  # estimated
         for db, database in databases:
             writer.select(db)
             self._write_database(
@@ -329,8 +325,7 @@ class Restore:
     def _refuse_repeats(self) -> None:
         """Have every partition of the target treat the source's clients as expired."""
         if chunks := list(self._forgotten.dump()):
-            status = json.loads(self._router.call(b"RESPKV.BACKUP", b"STATUS"))
-            for key in routing_keys(status["partitions"]):
+            for key in routing_keys(layout_of(read_status(self._router.call))):
                 self._router.call(b"RESPKV.IMPORT", b"FORGET", key, *chunks, key=key)
 
     def _finish(self) -> None:

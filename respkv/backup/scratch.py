@@ -12,6 +12,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.filesystem import RealFile, RealFileSystem
 from respkv.steps import Result, Steps, complete
 from respkv.storage.compaction import compacting, needs_compaction
+from respkv.storage.records import Records
 from respkv.storage.volume import FileSet, Volume
 
 CACHE_BYTES: Final = 64 << 20
@@ -28,7 +29,7 @@ def scratch_directory() -> str:
 
 
 class Scratch:
-    """The backing of one keyspace, with a bounded cache. It must be closed.
+    """The backing of one keyspace and its children, with a bounded cache. It must be closed.
 
     Its methods raise `BackupError` once a write has failed, since records then pile up in memory.
     """
@@ -54,8 +55,12 @@ class Scratch:
 
     def maintain(self, keyspace: Keyspace) -> None:
         """Free the space of overwritten values; call it between entries."""
-        self._check()
-        store = self._store
+        store, halves = keyspace.backing.store, keyspace.split.halves
+        assert store is not None
+        if store is not self._store:  # after a split
+            self._store, self._checked_bytes = store, 0
+            complete(store.file_set.deleting())
+        self._check(*halves.records() if halves else ())
         if store.records.appended_bytes - self._checked_bytes < store.volume.file_bytes_min:
             return
         if needs_compaction(store, keyspace.tables()):
@@ -67,11 +72,13 @@ class Scratch:
     def close(self) -> None:
         """Delete the files."""
         self.backing.close()
-        complete(self._store.file_set.deleting())
+        self._fs.remove_all()
 
-    def _check(self) -> None:
-        if self._store.records.is_stalled:
-            code = self._store.records.stall_errno
+    def _check(self, *others: Records) -> None:
+        for records in (self._store.records, *others):
+            if not records.is_stalled:
+                continue
+            code = records.stall_errno
             why = os.strerror(code)
             remedy = "set TMPDIR to a directory with space for twice the largest partition"
             if code == errno.EMFILE:
@@ -96,6 +103,10 @@ class _AnonymousFiles(RealFileSystem):
     def remove(self, path: str) -> None:
         if path in self._files:
             self._files.pop(path).close()
+
+    def remove_all(self) -> None:
+        for path in list(self._files):
+            self.remove(path)
 
 
 class _BorrowedFile(RealFile):

@@ -1,10 +1,9 @@
 """`respkv export`: replays a history as a restore does, and writes it as an RDB file."""
 
-import gc
 import os
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
@@ -12,13 +11,15 @@ from typing import IO
 from respkv.admin.formatting import plural
 from respkv.backup.capture.base import create_backup
 from respkv.backup.catalog import read_catalog
-from respkv.backup.history.cut import Cut, replay
+from respkv.backup.history.cut import Cut
+from respkv.backup.history.replay import replay
 from respkv.backup.history.source import History
 from respkv.backup.history.stored import StoredHistories
 from respkv.backup.progress import progress_bar
 from respkv.backup.restore import UNFINISHED_IMPORT
-from respkv.backup.scratch import Scratch, scratch_directory
+from respkv.backup.scratch import scratch_directory
 from respkv.backup.store import open_store
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError, shown
@@ -53,26 +54,25 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
         ToolError: the history cannot be replayed, or the data needs a dialect.
     """
     writer, is_importing = RdbWriter(file, dialect), False
-    with progress_bar("exporting", None, " keys") as bar:
-        for partition in history.partitions:
-            offset_ms = partition.log_range.offset_ms
-            try:
-                with closing(Scratch()) as scratch:
-                    keyspace = replay(history, partition, cut, scratch)
-                    is_importing |= keyspace.imports.is_open()
-                    writer.add_libraries(keyspace)
-                    for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
-                        bar.update(count)
-            except NeedsDialect as error:
-                raise MigrationError(
-                    f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "
-                    "have different formats: add --for redis or --for valkey"
-                ) from None
-            del keyspace
-            gc.collect()
+
+    def add(keyspace: Keyspace, offset_ms: int) -> None:
+        nonlocal is_importing
+        is_importing |= keyspace.imports.is_open()
+        writer.add_libraries(keyspace)
+        for count in writer.adding_keys(keyspace, cut.time_ms - offset_ms, offset_ms):
+            bar.update(count)
+
+    try:
+        with progress_bar("exporting", None, " keys") as bar:
+            warnings = replay(history, cut, add)
+    except NeedsDialect as error:
+        raise MigrationError(
+            f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "
+            "have different formats: add --for redis or --for valkey"
+        ) from None
     writer.finish()
     exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
-    exported.warnings += history.warnings
+    exported.warnings += history.warnings + warnings
     if is_importing:
         exported.warnings.append(UNFINISHED_IMPORT)
     if writer.reduced_streams:

@@ -4,8 +4,10 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info
+from respkv.keyspace.slots import Layout
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.router import Router, routing_keys
+from respkv.remote.layout import routing_keys
+from respkv.remote.router import Router
 from respkv.remote.slot_map import Address
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
@@ -30,7 +32,8 @@ def count_keys(router: Router) -> int:
 def _confirm_leaders(router: Router) -> None:
     """Read from every partition: DBSIZE counts only those that its node leads at that moment."""
     info = parse_info(router.call_once(router.nodes[0], b"INFO", b"partitions").decode())
-    for key in routing_keys(int(info.get("cluster_partitions", 1))):
+    # Whatever has split, each partition contains one of four times as many equal ranges.
+    for key in routing_keys(Layout(4 * int(info.get("cluster_partitions", 1)))):
         router.call_once(router.address_of(key), b"EXISTS", key)
 
 

@@ -1,15 +1,12 @@
 """Routes commands to the nodes that serve their keys, and repeats them through failovers."""
 
-import itertools
 import time
-from bisect import bisect_right
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from hiredis import ReplyError
 
-from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
 from respkv.remote.client import Refused, RespClient, Unreachable, pack_command
 from respkv.remote.errors import ToolError
@@ -24,16 +21,6 @@ SOCKET_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.2
 
 Result = TypeVar("Result")
-
-
-def routing_keys(partitions: int) -> list[bytes]:
-    """Return a key of each partition, for commands that address a partition."""
-    firsts = [first_slot(each, partitions) for each in range(partitions)]
-    keys, numbers = dict[int, bytes](), itertools.count()
-    while len(keys) < partitions:
-        key = b"%d" % next(numbers)
-        keys.setdefault(bisect_right(firsts, slot_of(key)), key)
-    return [keys[number] for number in sorted(keys)]
 
 
 class Router:

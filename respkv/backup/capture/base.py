@@ -79,7 +79,7 @@ def take_base(store: Store, nodes: Nodes, previous: Head | None, retrier: Retrie
         recorder = Recorder(store, nodes, head)
         try:
             with progress_bar("copying", None, "B") as bar:
-                recorder.copy_base(status["partitions"], retrier, bar.update)
+                recorder.copy_base(retrier, bar.update)
         except Discontinuity as discontinuity:
             problem = str(discontinuity)
             if not isinstance(discontinuity, DownloadFailed):

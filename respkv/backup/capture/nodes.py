@@ -1,6 +1,5 @@
 """Connections to all nodes of a deployment. Each has a thread, so a frozen node delays no other."""
 
-import json
 import time
 from collections.abc import Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
@@ -9,6 +8,7 @@ from typing import Any, Final
 
 from respkv.backup.errors import BackupError
 from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.layout import read_status
 from respkv.remote.refusals import (
     code_of,
     is_login_refused,
@@ -43,7 +43,7 @@ class NodeLink:
 
     def submit(self, *words: object) -> "Future[Any]":
         """Send a subcommand of RESPKV.BACKUP. The future may raise Refused or Unreachable."""
-        return self._thread.submit(self._call, *words)
+        return self._thread.submit(self._call, "RESPKV.BACKUP", *words)
 
     def close(self) -> None:
         """Close the connection, after the requests that have been submitted."""
@@ -54,14 +54,14 @@ class NodeLink:
         if self._client is None:
             self._client = self._target.connect(binary=True)
         sent_ms = time.monotonic() * 1000
-        fields = json.loads(self._call("STATUS"))
+        fields = read_status(self._call)
         return Status(self, fields, sent_ms, time.monotonic() * 1000 - fields["waited_ms"])
 
     def _call(self, *words: object) -> Any:
         if self._client is None:
             raise Unreachable(f"no connection to {self.address}")
         try:
-            return self._client.call("RESPKV.BACKUP", *map(str, words))
+            return self._client.call(*map(str, words))
         except Unreachable:
             self._disconnect()
             raise
@@ -104,6 +104,11 @@ class Poll:
     replicas: dict[int, list[ReplicaStatus]] = field(default_factory=dict)  # by partition
     problems: list[str] = field(default_factory=list)  # of the nodes that did not reply
 
+    @property
+    def partitions(self) -> int:
+        """The highest number of partitions that a node knows of; 0 without a reply."""
+        return max([int(each.fields["partitions"]) for each in self.nodes], default=0)
+
     def add(self, status: Status) -> None:
         """Add a node's reply."""
         self.nodes.append(status)
@@ -118,9 +123,7 @@ class Poll:
 
     def is_complete(self) -> bool:
         """Return whether every partition has a confirmed replica."""
-        return bool(self.nodes) and all(
-            map(self.confirmed, range(self.nodes[0].fields["partitions"]))
-        )
+        return bool(self.nodes) and all(map(self.confirmed, range(self.partitions)))
 
 
 class Nodes:

@@ -13,11 +13,19 @@ from respkv.backup.capture.nodes import Nodes, Poll, ReplicaStatus
 from respkv.backup.capture.remote_snapshot import RemoteSnapshot, SnapshotGone, request_base
 from respkv.backup.errors import BackupError
 from respkv.backup.generation import Head, LogHeader
-from respkv.backup.log_range import LogRange, changes_clock, position_of, start_of
+from respkv.backup.log_range import (
+    SPLIT_OFF,
+    LogRange,
+    changes_clock,
+    position_of,
+    split_step,
+    start_of,
+)
 from respkv.backup.objects import write_object
 from respkv.backup.store.interface import Store
 from respkv.log.damage import LogDamaged
 from respkv.log.entry_block import pack_block, unpack_block
+from respkv.node.backup.state import CHILDREN
 from respkv.remote.client import Refused, Unreachable
 
 OBJECT_BYTES: Final = 4 << 20  # an object is written once its records exceed this
@@ -106,14 +114,16 @@ class Recorder:
         self.problem = ""  # why the last round was incomplete
         self._store = store
         self._is_published = head.end_ms > 0
+        self._has_snapshots = self._is_published  # from now on, children need none
+        self._partitions = 0  # the highest number that a node has reported
         self._complete_ms: dict[int, int] = {}  # by partition, in log time
         self._blocks: list[bytes] = []
         self._blocks_bytes = 0
 
     # --- the base ----------------------------------------------------------------------------
 
-    def copy_base(self, count: int, retrier: Retrier, copied: Callable[[int], object]) -> None:
-        """Copy `count` partitions up to the present. `copied` gets the size of each object."""
+    def copy_base(self, retrier: Retrier, copied: Callable[[int], object]) -> None:
+        """Copy all partitions up to the present. `copied` gets the size of each object."""
         generation.mark_incomplete(self._store, self.head.number)
         reported = 0
 
@@ -123,20 +133,26 @@ class Recorder:
             reported = self.head.total_bytes
             retrier.progressed()
 
-        for partition in range(count):
-            while not self._copy_snapshot(partition, retrier, progressed):
-                retrier.wait(self.problem)
-            self.advance()
-            progressed()
+        while not self._has_snapshots:
+            poll, partition = self._poll(), len(self.head.ranges)
+            if partition < self._partitions:
+                if self._copy_snapshot(partition, poll, retrier, progressed):
+                    self.advance()
+                    progressed()
+                else:
+                    retrier.wait(self.problem)
+            elif poll.is_complete():  # so each snapshot precedes the splits that are not known yet
+                self._has_snapshots = True
+            else:
+                retrier.wait(_leaderless(self._unconfirmed(poll), poll))
         self.catch_up(retrier)
         progressed()
         self.head.base_bytes = self.head.total_bytes
 
     def _copy_snapshot(
-        self, partition: int, retrier: Retrier, progressed: Callable[[], None]
+        self, partition: int, poll: Poll, retrier: Retrier, progressed: Callable[[], None]
     ) -> bool:
         """Copy the newest snapshot that can be read; return False if there is none now."""
-        poll = self.nodes.poll()
         self.problem = _leaderless([partition], poll)
         replicas = poll.replicas[partition] if poll.confirmed(partition) else []
         for replica in sorted(replicas, key=_preference):
@@ -221,9 +237,10 @@ class Recorder:
 
         If not, `problem` says why. It is empty if a backlog is merely too long for one round.
         """
-        head, poll = self.head, self.nodes.poll()
-        partitions = range(len(head.ranges))
-        leaderless = [number for number in partitions if not poll.confirmed(number)]
+        head, poll = self.head, self._poll()
+        while self._has_snapshots and len(head.ranges) < self._partitions:
+            self._add_child()
+        partitions, leaderless = range(len(head.ranges)), self._unconfirmed(poll)
         self.problem = _leaderless(leaderless, poll) if leaderless else ""
         is_current = all([self._advance_partition(number, poll) for number in partitions])
         if poll.nodes:
@@ -240,6 +257,27 @@ class Recorder:
             self._store_blocks()
             self.nodes.broadcast(*self._hold("base", BASE_HOLD_SECONDS))
         return is_current
+
+    def _poll(self) -> Poll:
+        poll = self.nodes.poll()
+        self._partitions = max(self._partitions, poll.partitions)
+        for status in poll.nodes:
+            if status.fields["partitions"] > status.fields["initial_partitions"]:
+                self.head.initial_partitions = status.fields["initial_partitions"]
+        return poll
+
+    def _unconfirmed(self, poll: Poll) -> list[int]:
+        return [number for number in range(len(self.head.ranges)) if not poll.confirmed(number)]
+
+    def _add_child(self) -> None:
+        """Add the next partition. Its parent's stored log ends before the split; see `_add_block`."""
+        head, child = self.head, len(self.head.ranges)
+        parent = head.layout.parent_of(child)
+        offset_ms = head.ranges[parent].offset_ms
+        self._complete_ms[child] = self._complete_times()[parent] - offset_ms
+        head.ranges.append(LogRange(SPLIT_OFF, SPLIT_OFF, offset_ms))
+        head.snapshot_parts.append(0)
+        head.snapshot_crcs.append(0)
 
     def _advance_partition(self, partition: int, poll: Poll) -> bool:
         log_range, confirmed = self.head.ranges[partition], poll.confirmed(partition)
@@ -273,7 +311,7 @@ class Recorder:
                 self.problem, is_gone = f"partition {partition} cannot be read: {error}", False
                 continue
             if block is not None:
-                self._add_block(partition, block)
+                self._add_block(partition, block, replica.applied_index)
                 return True
         if is_gone:
             raise Discontinuity(
@@ -281,16 +319,21 @@ class Recorder:
             )
         return False
 
-    def _add_block(self, partition: int, block: bytes) -> None:
+    def _add_block(self, partition: int, block: bytes, polled_index: int) -> None:
+        """Add entries, but no split after `polled_index`: `end_ms` would ignore its child."""
         log_range = self.head.ranges[partition]
         entries = unpack_block(block)[1]
         known = log_range.last.entry - entries[0].index  # a kept block may begin earlier
         if position_of(entries[known]) != log_range.last:
             raise RolledBack(partition)
-        if self._is_published and any(map(changes_clock, entries[known + 1 :])):
+        late = range(polled_index + 1 - entries[0].index, len(entries))
+        end = next((at for at in late if split_step(entries[at])), None)
+        entries = entries[known:end]
+        has_fixed_offset = self._is_published or self.head.is_inherited(len(self.head.ranges) - 1)
+        if has_fixed_offset and any(map(changes_clock, entries[1:])):
             raise ClockChanged("the deployment's clock was corrected")
-        log_range.add_entries(entries[known + 1 :])
-        self._blocks.append(pack_block(partition, entries[known:]) if known else block)
+        log_range.add_entries(entries[1:])
+        self._blocks.append(pack_block(partition, entries) if known or end else block)
         self._blocks_bytes += len(block)
         if self._blocks_bytes >= OBJECT_BYTES:
             self._store_blocks()
@@ -359,6 +402,8 @@ class Recorder:
 
     def _hold(self, kind: str, seconds: int) -> tuple[object, ...]:
         pairs = [(number, each.last.entry) for number, each in enumerate(self.head.ranges)]
+        if len(pairs) >= self._partitions:
+            pairs.append((CHILDREN, SPLIT_OFF.entry))
         name = f"{kind}-{self.head.backup_id}"
         return ("HOLD", name, seconds, *[word for pair in pairs for word in pair])
 

@@ -2,17 +2,11 @@
 
 from dataclasses import dataclass, field
 
-from respkv.backup.errors import BackupError, OutOfRange
+from respkv.backup.errors import OutOfRange
 from respkv.backup.history.flushes import FAN_OUT_MS, entries_of_flush
-from respkv.backup.history.source import History, PartitionHistory
-from respkv.backup.history.writes import FLUSHES, Write, WriteId, entry_before, writes_in
-from respkv.backup.scratch import Scratch
+from respkv.backup.history.source import History
+from respkv.backup.history.writes import FLUSHES, Write, WriteId, writes_in
 from respkv.backup.times import format_time
-from respkv.errors import InvariantViolation
-from respkv.keyspace.keyspace import Keyspace
-from respkv.log.damage import LogDamaged
-from respkv.replica.apply.replay import apply_entry
-from respkv.steps import FREED_AT_ONCE
 
 
 @dataclass
@@ -66,7 +60,7 @@ def cut_before(history: History, write_id: WriteId) -> Cut:
     """
     write = _find(history, write_id)
     writes, margin_ms = {write_id.partition: write}, 0
-    if write.name in FLUSHES and history.partition_count > 1:
+    if write.name in FLUSHES and history.layout.count > 1:
         writes, earlier = entries_of_flush(history, write)
         write, margin_ms = writes[write_id.partition], FAN_OUT_MS
         if write.id != write_id:
@@ -112,7 +106,7 @@ def unknown_write(origin: str, write_id: WriteId) -> OutOfRange:
 
 def exactness(history: History, cut: Cut) -> str:
     """Return a sentence on how exact a cut is across partitions."""
-    if history.partition_count == 1:
+    if history.layout.count == 1:
         return "The cut is exact: there is one partition."
     if len(cut.before) > 1:
         return (
@@ -128,37 +122,3 @@ def exactness(history: History, cut: Cut) -> str:
         f"Each partition is cut exactly. Across partitions, the cut is exact to within {bound}: of "
         "two writes that were closer than that, it may have only the later one."
     )
-
-
-def replay(history: History, partition: PartitionHistory, cut: Cut, scratch: Scratch) -> Keyspace:
-    """Return a partition's state at a cut, which is usable until `scratch` is closed.
-
-    Raises:
-        BackupError: a newer release wrote the snapshot or the entries, or `scratch` has failed.
-    """
-    before = cut.before.get(partition.number)
-    last_ms = cut.time_ms - partition.log_range.offset_ms
-    try:
-        keyspace = Keyspace(history.databases, scratch.backing)
-        if partition.log_range.base.entry:
-            keyspace = scratch.fill(partition.loading(scratch.backing))
-        for entry in partition.entries():
-            if before is None and entry.time_ms > last_ms and not cut.has_every_write:
-                break
-            if before is not None and entry.index == before.entry:
-                apply_entry(keyspace, entry_before(entry, before.position, before.step))
-                break
-            apply_entry(keyspace, entry)
-            while keyspace.free_some(FREED_AT_ONCE):
-                pass
-            scratch.maintain(keyspace)
-    except LogDamaged as damage:
-        raise BackupError(
-            f"{damage.description}, although it was just verified: try again"
-        ) from None
-    except InvariantViolation as violation:
-        raise BackupError(
-            f"partition {partition.number} of {history.origin} cannot be replayed: {violation}. "
-            "If a newer release wrote it, upgrade respkv"
-        ) from None
-    return keyspace

@@ -2,11 +2,13 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 
-from respkv.backup.log_range import LogRange
+from respkv.backup.log_range import LogRange, split_step
 from respkv.entry import Entry
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import Layout
 from respkv.steps import Steps
 
 
@@ -18,12 +20,24 @@ class PartitionHistory:
     log_range: LogRange
     loading: Callable[[Backing], Steps[Keyspace]]  # only if the base is not the empty state
     read_entries: Callable[[], Iterator[Entry]]
+    is_inherited: bool = False  # instead of `loading`, a split in its parent's log gives the base
 
     def entries(self) -> Iterator[Entry]:
         """Yield the entries as the replicas applied them: poison entries have no payload."""
         voids = set(self.log_range.voids)
         for entry in self.read_entries():
             yield entry.without_payload() if entry.index in voids else entry
+
+    @cached_property
+    def splits(self) -> dict[int, int]:
+        """By child, the index of the last entry that tries to finish its split."""
+        found, child = {}, 0
+        for entry in self.entries():
+            if (step := split_step(entry)) == b"BEGIN":
+                child = int(entry.payload.split()[-1]) - 1
+            elif step and child:
+                found[child] = entry.index
+        return found
 
 
 @dataclass
@@ -32,7 +46,7 @@ class History:
 
     origin: str  # names the source in messages
     partitions: list[PartitionHistory]
-    partition_count: int  # of the deployment; some may be missing from `partitions`
+    layout: Layout  # of the deployment at the end; some may be missing from `partitions`
     databases: int  # the count before the first snapshot
     start_ms: int
     end_ms: int

@@ -224,11 +224,17 @@ class StoredHistories:
             return load_state_incrementally(chain.from_iterable(objects), backing)
 
         partitions = [
-            PartitionHistory(at, log_range, partial(loading, at), partial(spool.entries, at))
+            PartitionHistory(
+                at,
+                log_range,
+                partial(loading, at),
+                partial(spool.entries, at),
+                head.is_inherited(at),
+            )
             for at, log_range in enumerate(head.ranges)
         ]
         return History(
-            self._store.url, partitions, len(partitions), head.databases, head.start_ms,
+            self._store.url, partitions, head.layout, head.databases, head.start_ms,
             head.end_ms, skew_ms, head.has_password,
         )  # fmt: skip
 

@@ -21,6 +21,7 @@ from respkv.backup.log_range import LogRange, start_of
 from respkv.backup.progress import progress_bar
 from respkv.cluster.view import first_slot
 from respkv.errors import InvariantViolation
+from respkv.keyspace.slots import Layout
 from respkv.log.damage import LogDamaged, UnknownFormat
 
 DEFAULT_DATABASES = 16  # a standalone server logs its number of databases before any write
@@ -121,7 +122,9 @@ def _history(
     end_ms = max([each.to_unix_ms(each.last.time_ms) for each in ranges])
     origin = directories[0].path if len(directories) == 1 else "this set of directories"
     databases = (cluster.databases or 1) if cluster else DEFAULT_DATABASES
-    history = History(origin, partitions, count, databases, start_of(ranges, end_ms), end_ms, None)
+    history = History(
+        origin, partitions, Layout(count), databases, start_of(ranges, end_ms), end_ms, None
+    )
     losses = {
         describe_damage(each.loss.damage): each.loss.describe() for each, _ in chosen if each.loss
     }
@@ -146,7 +149,7 @@ def _history(
 
 def _missing(history: History, candidates: dict[int, list[Candidate]], replicas: int) -> list[str]:
     """Return warnings about partitions that are absent, or that lack a majority of their replicas."""
-    count, present = history.partition_count, [each.number for each in history.partitions]
+    count, present = history.layout.count, [each.number for each in history.partitions]
     warnings = []
     absent = [number for number in range(count) if number not in present]
     if absent:

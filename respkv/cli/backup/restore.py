@@ -133,7 +133,7 @@ def _restore(options: argparse.Namespace) -> int:
         "time": format_time(cut.time_ms),
         "exactness": exactness(history, cut),
         "partitions": [each.number for each in history.partitions],
-        "partition_count": history.partition_count,
+        "partition_count": history.layout.count,
         "warnings": history.warnings + run.outcome.warnings,
         "dry_run": options.dry_run,
     }
@@ -159,7 +159,7 @@ def _request(options: argparse.Namespace) -> str:
 
 
 def _plan(history: History, cut: Cut, is_repeat: bool) -> list[str]:
-    present, count = [each.number for each in history.partitions], history.partition_count
+    present, count = [each.number for each in history.partitions], history.layout.count
     partitions = plural(count, "partition")
     if len(present) < count:
         partitions = f"partition {number_ranges(present)} of {count}"

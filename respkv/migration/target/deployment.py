@@ -1,19 +1,18 @@
 """The target of an import: its layout, and the positions that its partitions hold."""
 
 import json
-from bisect import bisect_right
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from respkv.cluster.view import first_slot
 from respkv.keyspace.positions.imports import REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import ImportEnded, MigrationError, shown
 from respkv.remote.capacity import count_keys
 from respkv.remote.client import Refused
+from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of, is_unknown_command
-from respkv.remote.router import Router, routing_keys
+from respkv.remote.router import Router
 from respkv.remote.target import Target
 
 COMMAND: Final = b"RESPKV.IMPORT"
@@ -68,7 +67,7 @@ class Deployment:
         self.seed = seed
         self.router = Router(seed, timeout)
         try:
-            status = json.loads(self.router.call(b"RESPKV.BACKUP", b"STATUS"))
+            status = read_status(self.router.call)
         except Refused as refusal:
             if not is_unknown_command(refusal):
                 raise
@@ -79,9 +78,9 @@ class Deployment:
         self.id: str = status["ids"][0]
         self.is_cluster_mode = self.router.is_cluster_mode
         self.databases: int = 1 if self.is_cluster_mode else status["databases"]
-        firsts = [first_slot(each, status["partitions"]) for each in range(status["partitions"])]
-        self.partition_of_slot = [bisect_right(firsts, slot) - 1 for slot in range(SLOTS)]
-        self.routing_keys = routing_keys(status["partitions"])
+        layout = layout_of(status)
+        self.partition_of_slot = layout.partition_of_slot()
+        self.routing_keys = routing_keys(layout)
         self.has_fencing = True  # semantics 6: OPEN, CLOSE, WRITTEN and DEADLINE
         try:
             self._call(0, b"WRITTEN")

@@ -8,6 +8,7 @@ from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_heade
 from respkv.log.entry_index import READ_ENTRIES_MAX
 from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.saved_states import INHERITED_INDEX
 from respkv.storage.manifest import owner_chunks
 from respkv.storage.volume import Volume
 
@@ -43,6 +44,8 @@ def anchor_at(replica: Replica, index: int) -> Entry | None:
     """
     if index == 0:
         return Entry(0, 0, 0, b"", NOOP)
+    if replica.is_child and index == INHERITED_INDEX:
+        return Entry(1, index, 0, b"", NOOP)  # only the parent's log has the time
     for entry in applied_entries(replica, index, index):
         return entry
     volume = replica.store.volume

@@ -22,7 +22,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.replica.snapshots.saved_states import SavedStates
+from respkv.replica.snapshots.saved_states import INHERITED_INDEX, SavedStates
 from respkv.steps import Steps, Work, finish
 
 logger = logging.getLogger("respkv")
@@ -118,6 +118,8 @@ class BackupService:
         ):
             raise CommandError(b"TRYAGAIN this node lacks the partition's state, or the hold")
         state, clock = saved.base, (0, 0)
+        if replica.is_child and state.index <= INHERITED_INDEX:
+            raise CommandError(b"TRYAGAIN this node has not saved the new partition yet")
         if state.index:
             clock = clock_of(replica.store.volume, state)
             self._begin_transfer(saved)
@@ -131,7 +133,7 @@ class BackupService:
             CommandError: too many exports are queued.
         """
         transfer, saved = self._transfers.get((partition, index)), self.saved_states(partition)
-        if transfer is None and saved is not None and saved.base.index == index > 0:
+        if transfer is None and saved and saved.base.index == index > 0 and not saved.is_inherited:
             transfer = self._offered[partition] = self._begin_transfer(saved)
         return transfer
 
@@ -197,9 +199,10 @@ class BackupService:
         replica = self.replica(partition)
         if replica is None:
             return
+        first = INHERITED_INDEX if replica.is_child else 0
         # Holds may come and go between the steps.
         while (held := self.state.held_index(partition)) is not None:
-            after = self._kept.last_index(partition, max(held, replica.snapshot_index))
+            after = self._kept.last_index(partition, max(held, replica.snapshot_index, first))
             if after >= index:
                 return
             entries = yield from self._collecting(replica, after, index, KEPT_FILE_BYTES)
@@ -240,9 +243,12 @@ class BackupService:
         return ""
 
     def _bytes_kept_for(self, name: str) -> int:
-        stored = self.state.holds[name].stored
-        sizes = self._kept.sizes.items()
-        return sum([size for at, size in sizes if stored.get(at.partition, at.last) < at.last])
+        hold = self.state.holds[name]
+        return sum(
+            size
+            for kept, size in self._kept.sizes.items()
+            if (index := hold.index_of(kept.partition)) is not None and index < kept.last
+        )
 
     # --- housekeeping ------------------------------------------------------------------------
 

@@ -10,11 +10,13 @@ from contextlib import closing
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
+from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.log.files import FileSystem, join, replace_file
 
 logger = logging.getLogger("respkv")
 
 FILE: Final = "backup-state"
+CHILDREN: Final = PARTITIONS_MAX  # in a hold: the partitions that will split off
 
 
 @dataclass
@@ -23,6 +25,11 @@ class Hold:
 
     stored: dict[int, int]  # by partition: the index of the last entry that the backup has
     expires_ms: int  # Unix time; 0: never
+
+    def index_of(self, partition: int) -> int | None:
+        """Return the index after which the backup needs a partition's entries, or None."""
+        # Only `follow` sets no expiry, and that of 0.3.0 does not name the children.
+        return self.stored.get(partition, self.stored.get(CHILDREN) if self.expires_ms else 0)
 
 
 @dataclass
@@ -37,8 +44,8 @@ class BackupState:
 
     def held_index(self, partition: int) -> int | None:
         """Return the index after which backups need a partition's entries; None: they need none."""
-        held = [hold.stored[partition] for hold in self.holds.values() if partition in hold.stored]
-        return min(held, default=None)
+        held = [hold.index_of(partition) for hold in self.holds.values()]
+        return min([index for index in held if index is not None], default=None)
 
     def expire(self, now_ms: int) -> None:
         """Drop the holds of tools that have stopped renewing them."""

@@ -20,6 +20,7 @@ from respkv.commands.table import (
     command,
 )
 from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.slots import Layout
 from respkv.log.damage import LogDamaged
 from respkv.node.backup.service import REPLY_BYTES
 from respkv.node.clients.internal_client import InternalClient
@@ -45,6 +46,7 @@ _NO_REPLICAS: Final = (
 _EXPORTING: Final = (
     b"EXPORTING the node is still writing the snapshot: raise --timeout, or upgrade the backup tool"
 )
+_OLD_TOOL: Final = b"ERR this cluster has split its partitions: upgrade this tool to respkv 0.4.0"
 _SYNC_FLAGS: Final = CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI
 
 
@@ -120,9 +122,10 @@ def _numbers(words: Argv, count: int) -> list[int]:
 
 
 def _status(session: Connection, words: Argv) -> Any:
-    """STATUS: describe the deployment and the local replicas, as JSON."""
-    _numbers(words, 0)
-    StatusRequest(session, _deployment_ids(session)).start()
+    """STATUS [SPLITS]: describe the deployment and the local replicas, as JSON."""
+    if [word.upper() for word in words] not in ([], [b"SPLITS"]):
+        raise BadSyntax
+    StatusRequest(session, _deployment_ids(session), bool(words)).start()
     return LATER
 
 
@@ -141,7 +144,8 @@ class StatusRequest:
     `complete_ms` is the log time of that arrival.
     """
 
-    def __init__(self, session: Connection, ids: list[str]) -> None:
+    def __init__(self, session: Connection, ids: list[str], knows_splits: bool) -> None:
+        self._knows_splits = knows_splits
         self._session = session
         self._ids = ids
         self._began_ms = session.node.runtime.monotonic_ms()
@@ -180,6 +184,8 @@ class StatusRequest:
         self._has_replied = True
         session, node = self._session, self._session.node
         cluster = node.cluster
+        layout = cluster.view.layout if cluster else Layout(1)
+        count = max([layout.count, *[each.keyspace.split.partitions for each in node.replicas()]])
         status = {
             "ids": self._ids,
             "mode": "cluster"
@@ -187,7 +193,11 @@ class StatusRequest:
             else "replicated"
             if cluster
             else "standalone",
-            "partitions": cluster.view.partitions if cluster else 1,
+            "partitions": count,
+            "initial_partitions": layout.initial,
+            "is_splitting": isinstance(cluster, ClusterCoordinator)
+            and cluster.membership.initial_cluster is not None
+            and cluster.topology.wanted_partitions > count,
             "databases": node.config["databases"],
             "has_password": node.users.requires_password,
             "nodes": nodes_text(cluster, session.endpoint) if cluster else "",
@@ -198,7 +208,10 @@ class StatusRequest:
                 if not replica.is_diverged
             ],
         }
-        node.router.answer(session, json.dumps(status).encode())
+        if self._knows_splits or count == layout.initial:
+            node.router.answer(session, json.dumps(status).encode())
+        else:
+            node.router.answer(session, CommandError(_OLD_TOOL))
         node.call_soon(session.resume)
 
     def _describe(self, replica: Replica) -> dict[str, int]:
