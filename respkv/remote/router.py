@@ -121,6 +121,8 @@ class Router:
             try:
                 listed = client.call_text("CLUSTER", "NODES")
                 self.is_cluster_mode = True
+                with suppress(Refused):  # replicated mode lists its nodes too
+                    self.is_cluster_mode = "cluster" in client.call("HELLO", "2")
             except Refused as refusal:
                 if not is_cluster_disabled(refusal):
                     raise

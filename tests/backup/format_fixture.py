@@ -12,8 +12,9 @@ from pathlib import Path
 
 from respkv.backup.objects import VERSION
 from tests.backup.deployment import Deployment
-from tests.backup.tools import create
+from tests.backup.tools import Follow
 from tests.backup.workload import write_sample
+from tests.cluster.split.splits import split
 from tests.harness.local_cluster import LocalCluster
 
 FIXTURES = Path(__file__).with_name("fixtures")
@@ -41,8 +42,10 @@ def main() -> int:
             write_sample(deployment)
             for node in nodes.nodes:
                 node.call("SAVE")
-            write_later(deployment)
-            create(url, deployment)
+            with Follow(url, deployment.port) as follow:
+                split(nodes, 4)
+                write_later(deployment)
+                follow.stop()
         with tarfile.open(FIXTURES / f"format-{VERSION}.tar.xz", "x:xz") as archive:
             archive.add(url / "generation-00000001", "generation-00000001", filter=_anonymous)
     return 0

@@ -93,14 +93,14 @@ def test_an_object_of_another_backup_is_noticed(stored, source, target, url, tmp
 
 def test_a_newer_format_is_named(stored, source, target, url):
     name = "generation-00000002/head"
-    body = b"RESPKVBK" + struct.pack("<I", 2) + b"anything"
+    body = b"RESPKVBK" + struct.pack("<I", 9) + b"anything"
     (url / name).write_bytes(body + hashlib.sha256(name.encode() + body).digest())
     before = checksums(url / "generation-00000001")
     errors = [fail("backup", *words, url) for words in (["list"], ["verify"], ["log"])]
     errors.append(fail("backup", "prune", url, "--keep", "0s"))
     errors.append(fail("backup", "create", url, "--port", source.port))
     for error in (*errors, refused_restore(target, url)):
-        assert "backup format 2, written by a newer release: upgrade respkv" in error
+        assert "backup format 9, written by a newer release: upgrade respkv" in error
     assert checksums(url / "generation-00000001") == before
 
 

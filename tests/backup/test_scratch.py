@@ -1,16 +1,17 @@
 """A replay keeps its data in temporary files, whose size follows the data and not the log."""
 
 import resource
-from contextlib import closing
 
 import pytest
 
 from respkv.backup.errors import BackupError
-from respkv.backup.history.cut import cut_at_end, replay
+from respkv.backup.history.cut import cut_at_end
+from respkv.backup.history.replay import replay
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.log_range import LogRange
-from respkv.backup.scratch import Scratch, scratch_directory
+from respkv.backup.scratch import scratch_directory
 from respkv.entry import Entry
+from respkv.keyspace.slots import Layout
 from respkv.wire.run import encode_command
 
 KEYS, WRITES, VALUE_BYTES = 100, 1_000, 40_000
@@ -24,28 +25,30 @@ def entries():
     return (Entry(1, at + 1, 1, encode_command([b"SET", *write(at)])) for at in range(WRITES))
 
 
-def replayed(scratch):
+def replayed(check=None):
     partition = PartitionHistory(0, LogRange(), None, entries)
-    history = History("test", [partition], 1, 1, 0, 1, 0)
-    return replay(history, partition, cut_at_end(history), scratch)
+    history = History("test", [partition], Layout(1), 1, 0, 1, 0)
+    replay(history, cut_at_end(history), check, cache_bytes=VALUE_BYTES)
 
 
 @pytest.fixture
 def scratch(tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     monkeypatch.setattr("tempfile.tempdir", None)
-    with closing(Scratch(cache_bytes=VALUE_BYTES)) as scratch:
-        yield scratch
 
 
 def test_a_long_replay_needs_little_memory_and_space_and_no_file_names(scratch, tmp_path):
-    (database,) = replayed(scratch).databases
-    assert {key: value for key, value, _ in database.iter_items()} == dict(
-        map(write, range(WRITES))
-    )
-    assert scratch.backing.budget.used_bytes < 3 * VALUE_BYTES
-    assert scratch.backing.store.disk_bytes() < 3 * KEYS * VALUE_BYTES
-    assert not list(tmp_path.iterdir())
+    values = {}
+
+    def check(keyspace, offset_ms):
+        (database,) = keyspace.databases
+        values.update({key: value for key, value, _ in database.iter_items()})
+        assert keyspace.backing.budget.used_bytes < 3 * VALUE_BYTES
+        assert keyspace.backing.store.disk_bytes() < 3 * KEYS * VALUE_BYTES
+        assert not list(tmp_path.iterdir())
+
+    replayed(check)
+    assert values == dict(map(write, range(WRITES)))
 
 
 def test_a_failed_write_names_the_directory_and_the_way_out(scratch, tmp_path):
@@ -53,7 +56,7 @@ def test_a_failed_write_names_the_directory_and_the_way_out(scratch, tmp_path):
     resource.setrlimit(resource.RLIMIT_FSIZE, (2 << 20, limits[1]))
     try:
         with pytest.raises(BackupError, match=f"in {tmp_path}: .*; set TMPDIR"):
-            replayed(scratch)
+            replayed()
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
 
@@ -64,6 +67,6 @@ def test_a_lack_of_descriptors_is_not_reported_as_a_full_disk(scratch):
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
     try:
         with pytest.raises(BackupError, match="ulimit -n"):
-            replayed(scratch)
+            replayed()
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Final
 
 from respkv.admin.formatting import plural
@@ -57,7 +56,7 @@ class CheckpointReader:
         self._unloaded: dict[tuple[int, int], LogDamaged] = {}
 
     def verify(self) -> list[bytes]:
-        """Read every record; return the first two chunks of the equivalent snapshot."""
+        """Read every record; return the chunks that precede the keys in a snapshot."""
         with self._opened() as keyspace:
             self._check_sizes(keyspace.backing)
             for db, table in enumerate(keyspace.tables()):
@@ -68,7 +67,7 @@ class CheckpointReader:
                         if len(loss.names) < NAMES_MAX and (key := _spared_key(table, position)):
                             where = f" in database {db}" if db else ""
                             loss.names.append(repr(key[:NAME_BYTES_MAX])[1:] + where)
-            return list(islice(first_chunks(keyspace), 2))
+            return list(first_chunks(keyspace))
 
     def loading(self, backing: Backing) -> Steps[Keyspace]:
         """Copy the state to another backing, without the keys of `loss`."""

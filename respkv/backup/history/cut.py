@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from respkv.backup.errors import OutOfRange
-from respkv.backup.history.flushes import FAN_OUT_MS, entries_of_flush
+from respkv.backup.history.flushes import FAN_OUT_MS, entries_of_flush, precedes_split
 from respkv.backup.history.source import History
 from respkv.backup.history.writes import FLUSHES, Write, WriteId, writes_in
 from respkv.backup.times import format_time
@@ -60,7 +60,7 @@ def cut_before(history: History, write_id: WriteId) -> Cut:
     """
     write = _find(history, write_id)
     writes, margin_ms = {write_id.partition: write}, 0
-    if write.name in FLUSHES and history.layout.count > 1:
+    if write.name in FLUSHES and not _was_only_partition(history, write):
         writes, earlier = entries_of_flush(history, write)
         write, margin_ms = writes[write_id.partition], FAN_OUT_MS
         if write.id != write_id:
@@ -78,13 +78,20 @@ def cut_before(history: History, write_id: WriteId) -> Cut:
     for partition in history.partitions:
         log_range = partition.log_range
         snapshot_ms = log_range.to_unix_ms(log_range.base.time_ms)
-        is_replaced = log_range.base.entry and snapshot_ms > cut.time_ms - margin_ms
+        is_replaced = log_range.base.time_ms and snapshot_ms > cut.time_ms - margin_ms
         if is_replaced and partition.number not in before:
             raise OutOfRange(
                 f"{history.origin} lacks the state of partition {partition.number} before "
                 f"{write_id}: a snapshot has replaced that part of its log. Use an earlier backup"
             )
     return cut
+
+
+def _was_only_partition(history: History, write: Write) -> bool:
+    if history.layout.initial > 1 or write.id.partition:
+        return False
+    first, *children = history.partitions
+    return not children or (children[0].is_inherited and precedes_split(write, first, 1))
 
 
 def _find(history: History, write_id: WriteId) -> Write:

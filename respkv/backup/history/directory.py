@@ -12,11 +12,12 @@ from dataclasses import dataclass
 
 from respkv.backup.errors import BackupError
 from respkv.backup.history.checkpoint import CheckpointReader, Loss
-from respkv.backup.log_range import LogRange
+from respkv.backup.log_range import SPLIT_OFF, LogRange
 from respkv.cluster.initial_cluster import InitialCluster
-from respkv.cluster.topology import METADATA
+from respkv.cluster.topology import METADATA, Topology
 from respkv.entry import Entry
 from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.halves import SplitState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.batch_reader import SegmentFile
@@ -62,6 +63,7 @@ class SavedState:
         self._fs = ReadOnlyFileSystem()
         self._directory = directory
         self._first_chunks: list[bytes] = []
+        self.split = SplitState()  # known after `verify`
         self.checkpoint: CheckpointReader | None = None
         if file == self.name.checkpoint:
             self.checkpoint = CheckpointReader(self._fs, directory, self.name)
@@ -75,7 +77,10 @@ class SavedState:
         """Read all data once, and return a new range that begins with this state."""
         if not self._first_chunks:
             chunks = self.checkpoint.verify() if self.checkpoint else self._snapshot_chunks()
-            self._first_chunks = [chunk for at, chunk in enumerate(chunks) if at < 2]
+            kept = [chunk for at, chunk in enumerate(chunks) if at < 2 or chunk[:1] == b"P"]
+            self._first_chunks = kept[:2]
+            if kept[-1][:1] == b"P":
+                self.split.load(kept[-1])
         log_range = LogRange()
         for number, chunk in enumerate(self._first_chunks):
             log_range.add_snapshot_chunk(self.name.index, self.name.term, chunk, number)
@@ -100,10 +105,13 @@ class Candidate:
     state: SavedState | None
     log: EntryIndex | None
     last: tuple[int, int]  # term and index
+    is_inherited: bool = False  # the entries follow a split, so they need the parent's log
 
     @property
     def base_index(self) -> int:
-        """The index of the saved state; 0 without one."""
+        """The index of the saved state; 0 for the empty state."""
+        if self.is_inherited:
+            return SPLIT_OFF.entry
         return self.state.name.index if self.state else 0
 
     @property
@@ -143,6 +151,7 @@ class DataDirectory:
         self.initial_cluster: InitialCluster | None = None
         self.damage = ""  # why a server would refuse to start on it
         self.has_log = False
+        self.topology: Topology | None = None  # may lack the newest child
         self._needed: set[str] = set()  # the states after which the log begins
         self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
         if os.path.isdir(path):
@@ -182,15 +191,20 @@ class DataDirectory:
         try:
             if cluster_file.FILE in names:
                 self.initial_cluster = cluster_file.initial_cluster_in(fs, path)
+                self.topology = cluster_file.stored_membership(fs, path)[1]
             if has_identity(fs, path) and not self.has_log:
                 refuse_missing_log(fs, path, identity=True)
             for number, found in recover(fs, path).partitions.items():
                 name = snapshot_name(number, found.snapshot_index, found.snapshot_term)
                 self._needed.add(name)
-                if found.snapshot_index:
+                if found.snapshot_index and not self._is_inherited(number, found.snapshot_index):
                     state_file(fs, path, SnapshotName(name))
         except LogDamaged as damage:
             self.damage = describe_damage(damage)
+
+    def _is_inherited(self, partition: int, index: int) -> bool:
+        initial = self.initial_cluster.partitions if self.initial_cluster else METADATA
+        return initial <= partition < METADATA and index == SPLIT_OFF.entry
 
     def is_obsolete(self, state: SnapshotName) -> bool:
         """Return whether the log is intact, and does not begin after this state."""
@@ -207,6 +221,8 @@ class DataDirectory:
             last = _term_at(log, log.last_index), log.last_index
             if log.base_index == 0:
                 yield Candidate(self, log.partition, None, log, last)
+            elif self._is_inherited(log.partition, log.base_index):
+                yield Candidate(self, log.partition, None, log, last, is_inherited=True)
             for state in self._states:
                 if state.name.partition == log.partition and _continues(log, state.name):
                     yield Candidate(self, log.partition, state, log, last)

@@ -23,9 +23,20 @@ class _Flush(NamedTuple):
 def entries_of_flush(history: History, flush: Write) -> tuple[dict[int, Write], Write | None]:
     """Return each partition's entry for a flush, and a flush just before it, if there is one.
 
-    If the flush found all partitions just flushed, the entries are those of that earlier flush.
+    If the flush found all partitions just flushed, the entries are those of that earlier flush. A
+    child has no entry for a flush that precedes its split.
     """
-    nearby = {each.number: _flushes_near(each, flush.time_ms) for each in history.partitions}
+    nearby: dict[int, list[_Flush]] = {}
+    by_number = {each.number: each for each in history.partitions}
+    for number, each in by_number.items():
+        nearby[number] = _flushes_near(each, flush.time_ms)
+        if each.is_inherited:
+            parent = by_number[history.layout.parent_of(number)]
+            nearby[number][:0] = [
+                found
+                for found in nearby[parent.number]
+                if precedes_split(found.write, parent, number)
+            ]
     own = nearby[flush.id.partition]
     rank = [each.write for each in own].index(flush)
     chosen = {
@@ -36,8 +47,16 @@ def entries_of_flush(history: History, flush: Write) -> tuple[dict[int, Write], 
     while all([nearby[number][at].is_repeat for number, at in chosen.items()]):
         chosen = {number: at - 1 for number, at in chosen.items()}
     rank = chosen[flush.id.partition]
-    entries = {number: nearby[number][at].write for number, at in chosen.items()}
+    writes = sorted([nearby[number][at].write for number, at in chosen.items()], reverse=True)
+    entries = {write.id.partition: write for write in writes}
     return entries, own[rank - 1].write if rank else None
+
+
+def precedes_split(write: Write, parent: PartitionHistory, child: int) -> bool:
+    """Return whether a write of a partition, or of its ancestors, came before it split off a child."""
+    if write.id.partition != parent.number or child not in parent.splits:
+        return True
+    return write.id.entry < parent.splits[child]
 
 
 def _nearest(flushes: list[_Flush], time_ms: int) -> int:

@@ -8,7 +8,7 @@ from respkv.backup.errors import BackupError
 from respkv.backup.history.cut import Cut
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import entry_before
-from respkv.backup.scratch import Scratch
+from respkv.backup.scratch import CACHE_BYTES, Scratch
 from respkv.backup.times import format_time
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
@@ -24,13 +24,15 @@ from respkv.steps import FREED_AT_ONCE
 Consumer = Callable[[Keyspace, int], None]
 
 
-def replay(history: History, cut: Cut, consume: Consumer) -> list[str]:
+def replay(
+    history: History, cut: Cut, consume: Consumer, cache_bytes: int = CACHE_BYTES
+) -> list[str]:
     """Give `consume` each partition that exists at a cut; return warnings about missing writes.
 
     Raises:
         BackupError: a newer release wrote the history, or the temporary files have failed.
     """
-    return _Replay(history, cut, consume).run()
+    return _Replay(history, cut, consume).run(cache_bytes)
 
 
 class _Replay:
@@ -42,10 +44,10 @@ class _Replay:
         self._children = {at.number: at for at in history.partitions if at.is_inherited}
         self._warnings: list[str] = []
 
-    def run(self) -> list[str]:
+    def run(self, cache_bytes: int) -> list[str]:
         for partition in self._roots.values():
             try:
-                with closing(Scratch()) as scratch:
+                with closing(Scratch(cache_bytes)) as scratch:
                     self._replay(partition, self._base_of(partition, scratch), scratch)
             except LogDamaged as damage:
                 raise BackupError(
@@ -99,8 +101,9 @@ class _Replay:
         if number in self._children:
             self._replay(self._children.pop(number), keyspace, scratch)
             return
-        self._warnings.append(  # the tool of 0.3.0 has stored the split just before it was refused
-            f"Any writes of partition {number} after {format_time(split_ms)} are missing."
+        self._warnings.append(
+            f"The source lacks the log of partition {number}: its keys are as they were when it "
+            f"split off, at {format_time(split_ms)}."
         )
         self._finish(number, keyspace, offset_ms)
 

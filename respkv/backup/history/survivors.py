@@ -17,9 +17,9 @@ from respkv.backup.history.directory import (
     node_directories,
 )
 from respkv.backup.history.source import History, PartitionHistory
-from respkv.backup.log_range import LogRange, start_of
+from respkv.backup.log_range import SPLIT_OFF, LogRange, start_of
 from respkv.backup.progress import progress_bar
-from respkv.cluster.view import first_slot
+from respkv.cluster.topology import Topology
 from respkv.errors import InvariantViolation
 from respkv.keyspace.slots import Layout
 from respkv.log.damage import LogDamaged, UnknownFormat
@@ -47,7 +47,9 @@ def history_of_directories(paths: list[str], accepts_loss: bool, resources: Exit
             # A node that has lost its disk and was restarted has a log, but no entries.
             with_data = {each.directory for found in candidates.values() for each in found}
             _refuse_mixed([each for each in directories if each in with_data])
-            chosen = [found for at in sorted(candidates) if (found := _choose(candidates[at]))]
+            topologies = [each.topology for each in with_data if each.topology]
+            topology = max(topologies, key=lambda each: each.version, default=None)
+            chosen = _choose_all(candidates, topology.partitions if topology else 0)
     except UnknownFormat as error:
         raise BackupError(f"{str(error).partition(';')[0]}: upgrade respkv") from None
     except (ValueError, InvariantViolation) as error:
@@ -66,7 +68,7 @@ def history_of_directories(paths: list[str], accepts_loss: bool, resources: Exit
             f"{'; '.join(damage)}. To use what can still be read, and lose the rest, add "
             "--accept-loss"
         )
-    return _history(directories, chosen, candidates, damage)
+    return _history(directories, topology, chosen, candidates, damage)
 
 
 def _refuse_mixed(directories: list[DataDirectory]) -> None:
@@ -82,18 +84,57 @@ def _refuse_mixed(directories: list[DataDirectory]) -> None:
         )
 
 
-def _choose(candidates: list[Candidate]) -> tuple[Candidate, LogRange] | None:
+def _choose_all(
+    candidates: defaultdict[int, list[Candidate]], recorded: int
+) -> list[tuple[Candidate, PartitionHistory]]:
+    """Choose parents first, since an unsaved child needs a parent whose log has the split.
+
+    Afterwards `candidates` are the usable ones. The topology has `recorded` partitions.
+    """
+    chosen = []
+    offsets_ms: dict[int, int] = {}  # of the children that the chosen logs split off
+    number = 0
+    while number <= max([*candidates, *offsets_ms], default=0):
+        if number not in offsets_ms:
+            candidates[number] = [each for each in candidates[number] if not each.is_inherited]
+        if found := _choose(candidates[number], offsets_ms.get(number, 0)):
+            best, log_range = found
+            partition = PartitionHistory(
+                number, log_range, best.loading, best.entries, best.is_inherited
+            )
+            chosen.append((best, partition))
+            for child in partition.splits if recorded else ():
+                offsets_ms[child] = log_range.offset_ms
+                # Until a child is recorded, its replicas are where its parent's are.
+                for each in candidates[number] if child >= recorded else ():
+                    last = SPLIT_OFF.term, SPLIT_OFF.entry
+                    candidates[child].append(
+                        Candidate(each.directory, child, None, None, last, True)
+                    )
+        number += 1
+    return chosen
+
+
+def _preference(candidate: Candidate) -> tuple[tuple[int, int], bool, int]:
+    return candidate.last, not candidate.is_inherited, -candidate.base_index
+
+
+def _choose(
+    candidates: list[Candidate], parent_offset_ms: int
+) -> tuple[Candidate, LogRange] | None:
     """Return the newest intact candidate; of equally new ones, that which reaches back furthest.
 
     A checkpoint that has lost some keys is better than a state from before it.
     """
     lossy: tuple[Candidate, LogRange] | None = None
     lost_keys = 0
-    for candidate in sorted(candidates, key=lambda each: (each.last, -each.base_index))[::-1]:
+    for candidate in sorted(candidates, key=_preference)[::-1]:
         if lossy and candidate.last[1] < lossy[0].base_index:
             break
         try:
             log_range = candidate.state.verify() if candidate.state else LogRange()
+            if candidate.is_inherited:
+                log_range = LogRange(SPLIT_OFF, SPLIT_OFF, parent_offset_ms)
             log_range.add_entries(candidate.entries())
         except LogDamaged as damage:
             candidate.note_damage(damage)
@@ -108,23 +149,26 @@ def _choose(candidates: list[Candidate]) -> tuple[Candidate, LogRange] | None:
 
 def _history(
     directories: list[DataDirectory],
-    chosen: list[tuple[Candidate, LogRange]],
+    topology: Topology | None,
+    chosen: list[tuple[Candidate, PartitionHistory]],
     candidates: dict[int, list[Candidate]],
     damage: list[str],
 ) -> History:
     cluster = next((each.initial_cluster for each in directories if each.initial_cluster), None)
-    partitions = [
-        PartitionHistory(candidate.partition, log_range, candidate.loading, candidate.entries)
-        for candidate, log_range in chosen
-    ]
-    count = cluster.partitions if cluster else partitions[-1].number + 1
-    ranges = [log_range for _, log_range in chosen]
+    partitions = [partition for _, partition in chosen]
+    splits = [each.state.split for each, _ in chosen if each.state]
+    count = max(
+        max(candidates) + 1,
+        topology.partitions if topology else 0,
+        *[each.partitions for each in splits],
+    )
+    initial = cluster.partitions if cluster else max([each.initial for each in splits], default=0)
+    layout = Layout(initial or count, max(initial, count))
+    ranges = [each.log_range for each in partitions]
     end_ms = max([each.to_unix_ms(each.last.time_ms) for each in ranges])
     origin = directories[0].path if len(directories) == 1 else "this set of directories"
     databases = (cluster.databases or 1) if cluster else DEFAULT_DATABASES
-    history = History(
-        origin, partitions, Layout(count), databases, start_of(ranges, end_ms), end_ms, None
-    )
+    history = History(origin, partitions, layout, databases, start_of(ranges, end_ms), end_ms, None)
     losses = {
         describe_damage(each.loss.damage): each.loss.describe() for each, _ in chosen if each.loss
     }
@@ -142,8 +186,9 @@ def _history(
             "There are only snapshots, without a log: all writes after them are missing. If they "
             "are from cluster mode, so is each partition whose snapshot is not among them."
         )
-    elif cluster is not None:
-        history.warnings += _missing(history, candidates, cluster.replication_factor)
+    elif topology is not None:
+        replicas = max(map(len, topology.placement()[0]))
+        history.warnings += _missing(history, candidates, replicas)
     return history
 
 
@@ -153,7 +198,7 @@ def _missing(history: History, candidates: dict[int, list[Candidate]], replicas:
     warnings = []
     absent = [number for number in range(count) if number not in present]
     if absent:
-        slots = [f"{first_slot(at, count)}-{first_slot(at + 1, count) - 1}" for at in absent]
+        slots = [f"{history.layout.slots[at][0]}-{history.layout.slots[at][-1]}" for at in absent]
         warnings.append(
             f"All keys of partition {number_ranges(absent)} are missing (slots {', '.join(slots)}): add "
             "the directories of other nodes, or restore a backup."

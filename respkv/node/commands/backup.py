@@ -186,6 +186,12 @@ class StatusRequest:
         cluster = node.cluster
         layout = cluster.view.layout if cluster else Layout(1)
         count = max([layout.count, *[each.keyspace.split.partitions for each in node.replicas()]])
+        databases, wanted = node.config["databases"], count
+        if isinstance(cluster, ClusterCoordinator) and node.in_cluster_mode:
+            initial = cluster.membership.initial_cluster
+            if initial is not None and cluster.view.own_number:
+                databases = initial.databases or databases  # the log may begin in replicated mode
+                wanted = cluster.topology.wanted_partitions
         status = {
             "ids": self._ids,
             "mode": "cluster"
@@ -195,10 +201,8 @@ class StatusRequest:
             else "standalone",
             "partitions": count,
             "initial_partitions": layout.initial,
-            "is_splitting": isinstance(cluster, ClusterCoordinator)
-            and cluster.membership.initial_cluster is not None
-            and cluster.topology.wanted_partitions > count,
-            "databases": node.config["databases"],
+            "is_splitting": wanted > count,
+            "databases": databases,
             "has_password": node.users.requires_password,
             "nodes": nodes_text(cluster, session.endpoint) if cluster else "",
             "waited_ms": node.runtime.monotonic_ms() - self._began_ms,
