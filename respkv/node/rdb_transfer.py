@@ -18,6 +18,7 @@ logger = logging.getLogger("respkv")
 CHUNK_BYTES: Final = 256 << 10  # at most two are in the client's output buffer
 POLL_SECONDS: Final = 0.002
 STALLED_SECONDS_MAX: Final = 60
+USE_EXPORT: Final = b"ERR in cluster mode, write an RDB file with respkv export"
 
 
 async def send_rdb(session: Connection) -> None:
@@ -50,6 +51,8 @@ async def _succeeds(start: Callable[[Callable[[bool], None]], None]) -> bool:
 
 
 async def _convert(session: Connection, file: IO[bytes]) -> None:
+    if session.node.in_cluster_mode:  # it was sharded meanwhile, so partition 0 may lack keys
+        raise CommandError(USE_EXPORT)
     saved = session.node.backups.saved_states(0)
     if saved is None:
         raise CommandError(b"TRYAGAIN this node has no replica")

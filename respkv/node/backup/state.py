@@ -28,8 +28,7 @@ class Hold:
 
     def index_of(self, partition: int) -> int | None:
         """Return the index after which the backup needs a partition's entries, or None."""
-        # Only `follow` sets no expiry, and that of 0.3.0 does not name the children.
-        return self.stored.get(partition, self.stored.get(CHILDREN) if self.expires_ms else 0)
+        return self.stored.get(partition, self.stored.get(CHILDREN))
 
 
 @dataclass

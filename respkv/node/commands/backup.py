@@ -28,7 +28,7 @@ from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.commands.cluster_replies import nodes_text
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.rdb_transfer import send_rdb
+from respkv.node.rdb_transfer import USE_EXPORT, send_rdb
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 
@@ -75,7 +75,7 @@ def sync(session: Connection, argv: Argv) -> Any:
     if not session.rdb_content:
         raise CommandError(_NO_REPLICAS)
     if node.in_cluster_mode:
-        raise CommandError(b"ERR in cluster mode, write an RDB file with respkv export")
+        raise CommandError(USE_EXPORT)
     _check_reads_all_keys(session)
     if node.backups.is_sending_rdb:
         raise CommandError(b"TRYAGAIN another client is receiving an RDB file")
@@ -187,9 +187,9 @@ class StatusRequest:
         layout = cluster.view.layout if cluster else Layout(1)
         count = max([layout.count, *[each.keyspace.split.partitions for each in node.replicas()]])
         databases, wanted = node.config["databases"], count
-        if isinstance(cluster, ClusterCoordinator) and node.in_cluster_mode:
+        if isinstance(cluster, ClusterCoordinator) and cluster.partitions.router is not None:
             initial = cluster.membership.initial_cluster
-            if initial is not None and cluster.view.own_number:
+            if initial is not None:
                 databases = initial.databases or databases  # the log may begin in replicated mode
                 wanted = cluster.topology.wanted_partitions
         status = {
