@@ -77,6 +77,14 @@ class Quota:
         self.forgotten = forgotten
         self.size = 0  # without `large_size`
         self.large_size = 0
+        self.is_replaced = False  # by a split. Both partitions have its records, so none may change
+
+    def successor(self, clients: "OrderedDict[bytes, None]") -> "Quota":
+        """Return an equal quota for one side of a split."""
+        other = Quota(self.forgotten.copy())
+        other.clients, other.size, other.large_size = clients, self.size, self.large_size
+        self.is_replaced = True
+        return other
 
 
 class Record:
@@ -96,10 +104,11 @@ class Record:
         self.positions: dict[int, int] = {}  # by step; only repeats need it, so they fill it
 
     def copy(self) -> "Record":
-        """Return a copy of what a dump needs."""
+        """Return an independent copy."""
         other = Record(self.client, self.first, self.quota)
         other.sequence, other.used_ms = self.sequence, self.used_ms
-        other.dropped_step = self.dropped_step
+        other.dropped_step, other.last_step = self.dropped_step, self.last_step
+        other.size = self.size
         other.steps, other.replies = self.steps.copy(), self.replies.copy()
         return other
 
@@ -166,7 +175,7 @@ class Requests:
             self._begin_user_quotas()
         record = self._record
         if record is not None:
-            self._will_change(record)
+            record = self._record = self._changeable(record)
         if record is None:
             record = self._record = self._add_record(self._client, self._sequence)
         elif record.sequence != self._sequence:
@@ -200,6 +209,19 @@ class Requests:
         for quota in [self._shared, *self._quotas.values()]:
             yield from quota.forgotten.dump()
 
+    def copy(self) -> "Requests":
+        """Return a copy for the child of a split. Each side copies a record when it changes it."""
+        other = Requests()
+        other.records = self.records.copy()
+        other.size, other._has_user_quotas = self.size, self._has_user_quotas
+        other._shared = self._shared.successor(self._shared.clients.copy())
+        self._shared = self._shared.successor(self._shared.clients)
+        other.forgotten, self.forgotten = other._shared.forgotten, self._shared.forgotten
+        for user, quota in list(self._quotas.items()):
+            other._quotas[user] = quota.successor(quota.clients.copy())
+            self._quotas[user] = quota.successor(quota.clients)
+        return other
+
     def dump(self) -> Iterator[bytes]:
         """Return the snapshot chunks.
 
@@ -217,9 +239,17 @@ class Requests:
     def _thaw(self) -> None:
         self._frozen = None
 
-    def _will_change(self, record: Record) -> None:
+    def _changeable(self, record: Record) -> Record:
+        if record.quota.is_replaced:
+            return self._own_copy(record)
         if self._frozen is not None:
             self._frozen.will_change(record)
+        return record
+
+    def _own_copy(self, record: Record) -> Record:
+        own = self.records[record.client] = record.copy()
+        own.quota = self._quota_of(_user_of(record.client))
+        return own
 
     def _chunks(self, records: Iterable[Record]) -> Iterator[bytes]:
         users = {user: self._quotas[user].forgotten.copy() for user in sorted(self._quotas)}
@@ -268,6 +298,8 @@ class Requests:
         return record
 
     def _forget(self, client: bytes, unix_ms: int) -> None:
+        if self.records[client].quota.is_replaced:
+            self._own_copy(self.records[client])
         record = self.records.pop(client)
         quota = record.quota
         del quota.clients[client]
@@ -295,8 +327,7 @@ class Requests:
         for client in quota.clients:
             record = self.records[client]
             if record.size > LARGE_BYTES:
-                self._will_change(record)
-                self._drop_replies(record)
+                self._drop_replies(self._changeable(record))
                 if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:
                     return
 
