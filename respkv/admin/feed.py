@@ -5,6 +5,7 @@ from typing import Any, Final, NamedTuple
 
 FEED: Final = b"RESPKV.FEED"
 GAP: Final = "FEEDGAP"
+SPLIT: Final = "FEEDSPLIT"
 IS_OFF: Final = "the change feed is off: turn it on with 'respkv feed on'"
 BATCH_EVENTS: Final = 1_000
 NOW: Final = "now"
@@ -31,12 +32,15 @@ class StreamStatus(NamedTuple):
     memory_bytes: int
     horizon: str
     last_id: str
+    parent: int | None = None  # after a split, the stream with the events up to `split_id`
+    split_id: str = "0-0"
 
 
 def parse_status(reply: Any) -> StreamStatus:
     """Parse the RESP2 status of a stream that is on."""
-    keep, prefixes, length, memory_bytes, horizon, last_id, *_ = reply[1::2]
-    return StreamStatus(keep, prefixes, length, memory_bytes, horizon.decode(), last_id.decode())
+    keep, prefixes, length, memory_bytes, horizon, last_id, *split = reply[1::2]
+    status = StreamStatus(keep, prefixes, length, memory_bytes, horizon.decode(), last_id.decode())
+    return status._replace(parent=split[0], split_id=split[1].decode()) if split else status
 
 
 def parse_events(partition: int, reply: Any) -> list[Event]:
@@ -56,15 +60,33 @@ class Cursor:
     """The last ID that a reader has seen in each stream. As text, they are joined by commas.
 
     Raises:
-        ValueError: `start` is not NOW, OLDEST or the text of a cursor over these streams.
+        ValueError: `start` is not NOW, OLDEST or the text of a cursor of this feed.
     """
 
     def __init__(self, start: str, streams: list[StreamStatus]) -> None:
         self.ids = start.split(",")
+        initial = sum(each.parent is None for each in streams)
         if start in (NOW, OLDEST):
             self.ids = [each.last_id if start == NOW else each.horizon for each in streams]
-        elif len(self.ids) != len(streams) or not all(map(_ID.fullmatch, self.ids)):
+        elif not initial <= len(self.ids) <= len(streams) or not all(map(_ID.fullmatch, self.ids)):
             raise ValueError(f"give '{NOW}', '{OLDEST}', or the cursor of an event of this feed")
+        self.follow_splits(streams)
+
+    def follow_splits(self, streams: list[StreamStatus]) -> None:
+        """Add the streams that splits have created, each from its beginning."""
+        self._streams = streams
+        self.ids += [each.split_id for each in streams[len(self.ids) :]]
+
+    def readable(self) -> list[int]:
+        """Return the streams whose keys have no unread events in the streams they split from."""
+        found: set[int] = set()
+        for partition, stream in enumerate(self._streams):
+            if (parent := stream.parent) is not None:
+                read = max(id_order(self.ids[parent]), id_order(self._streams[parent].horizon))
+                if parent not in found or read < id_order(stream.split_id):
+                    continue
+            found.add(partition)
+        return sorted(found)
 
     def advance(self, event: Event) -> None:
         """Move past an event."""
@@ -72,7 +94,8 @@ class Cursor:
 
     def has_reached(self, other: "Cursor") -> bool:
         """Return whether this cursor is behind the other in no stream."""
-        return all(id_order(a) >= id_order(b) for a, b in zip(self.ids, other.ids, strict=True))
+        pairs = zip(self.ids, other.ids, strict=False)
+        return len(self.ids) >= len(other.ids) and all(id_order(a) >= id_order(b) for a, b in pairs)
 
     def __str__(self) -> str:
         return ",".join(self.ids)

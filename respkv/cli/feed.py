@@ -77,7 +77,8 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _show_status(options: argparse.Namespace, client: FeedClient) -> None:
-    named = zip(client.names, client.statuses(), strict=True)
+    statuses = client.statuses()
+    named = zip(client.names, statuses, strict=True)
     streams = {name.decode(): status for name, status in named if status is not None}
     if len(streams) == len(client.names):
         state, advice = "on", ""

@@ -1,12 +1,16 @@
 """Maps keys to the 16384 hash slots, as Redis Cluster does, and slots to partitions."""
 
 from binascii import crc_hqx
+from functools import cache
+from itertools import product
+from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
 SLOTS: Final = 16384
 PARTITIONS_MAX: Final = 1024
 _OPEN: Final = 0x7B  # "{"; searching for an int is faster than for bytes
 _CLOSE: Final = 0x7D
+_TAG_LETTERS: Final = (digits + ascii_uppercase + ascii_lowercase).encode()
 _crc16: Final = crc_hqx  # compiled code would look it up for each key
 
 
@@ -22,6 +26,15 @@ def slot_of(key: bytes) -> int:
         if end > start:
             key = key[start:end]
     return _crc16(key, 0) & 16383
+
+
+@cache
+def tag_of(slot: int) -> bytes:
+    """Return a hash tag of a slot. CRC16 is linear, so the tag's halves are found separately."""
+    heads = {slot_of(bytes([letter, 0, 0])): bytes([letter]) for letter in _TAG_LETTERS}
+    tails = map(bytes, product(_TAG_LETTERS, repeat=2))
+    tail = next(each for each in tails if slot ^ slot_of(each) in heads)
+    return heads[slot ^ slot_of(tail)] + tail
 
 
 class Layout:
@@ -40,6 +53,7 @@ class Layout:
             number, total = shares[parent]
             shares[parent] = 2 * number, 2 * total
             shares.append((2 * number + 1, 2 * total))
+        self.shares: list[int] = [total for _, total in shares]  # n, for an n-th of the slots
         self.slots: list[range] = [
             range(number * SLOTS // total, (number + 1) * SLOTS // total)
             for number, total in shares

@@ -7,8 +7,7 @@ The length of a list must equal the one computed from its events.
 
 from typing import Any
 
-from respkv.commands.generic.cluster_scan import tag_of
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import SLOTS, tag_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation

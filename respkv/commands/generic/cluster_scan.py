@@ -6,9 +6,7 @@ scan survives a change of the leader. A split changes them, so the cursor names 
 """
 
 import re
-from functools import cache, lru_cache
-from itertools import product
-from string import ascii_lowercase, ascii_uppercase, digits
+from functools import lru_cache
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
@@ -19,14 +17,13 @@ from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
 from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.slots import SLOTS, Layout, slot_of
+from respkv.keyspace.slots import SLOTS, Layout, slot_of, tag_of
 from respkv.keyspace.type_table.table import TYPES
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 
 _CURSOR: Final = re.compile(rb"([^-{]*)-\{[^}]+\}-([0-9]{1,20})")
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
-_TAG_LETTERS: Final = (digits + ascii_uppercase + ascii_lowercase).encode()
 _TYPES: Final = [name.lower().encode() for name in TYPES]
 
 
@@ -109,12 +106,3 @@ def _slots_around(slot: int, initial: int, count: int) -> range:
 
 def _cursor(slot: int, position: int = 0, split: int = 0) -> bytes:
     return b"%d-{%b}-%d" % (split, tag_of(slot), position)
-
-
-@cache
-def tag_of(slot: int) -> bytes:
-    """Return a hash tag of a slot. CRC16 is linear, so the tag's halves are found separately."""
-    heads = {slot_of(bytes([letter, 0, 0])): bytes([letter]) for letter in _TAG_LETTERS}
-    tails = map(bytes, product(_TAG_LETTERS, repeat=2))
-    tail = next(each for each in tails if slot ^ slot_of(each) in heads)
-    return heads[slot ^ slot_of(tail)] + tail

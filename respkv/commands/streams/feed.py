@@ -5,10 +5,10 @@ In cluster mode, the stream's name routes a subcommand to its partition.
 
 import re
 from collections.abc import Callable
+from itertools import product
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.generic.cluster_scan import tag_of
 from respkv.commands.streams.ids import format_id
 from respkv.commands.streams.lookup import TURNED_OFF
 from respkv.commands.table import (
@@ -25,25 +25,49 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import CommandError, Unblocked
+from respkv.keyspace.feed_streams import (
+    RENAMED,
+    fail_waiting_calls,
+    is_former_name,
+    own_names,
+    stream_name,
+)
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS, TRIM_SEMANTICS
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS, TRIM_SEMANTICS
 from respkv.wire.reply import OK, Reply
 
 PREFIXES_MAX: Final = 100  # each change is compared with all of them
 _NAME: Final = re.compile(FEED_NAME + rb"(:\{\w{3}\})?")
+_SPLIT_NAME: Final = re.compile(FEED_NAME + rb":\{\w{3}\}:(\d+)")
 _FLAGS: Final = INTERNAL | NO_MULTI | NOSCRIPT
-_MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")  # blocked calls that write to a second key
+_NOT_A_NAME: Final = b"ERR not a name of the change feed; see RESPKV.FEED STREAMS"
 
 container("RESPKV.FEED", group="server", flags=_FLAGS | ADMIN, since=NEWER_COMMANDS_SEMANTICS)
 
 
 def _check_name(node: NodeEnvironment, argv: Argv) -> None:
     """Check the name before the call is logged: a replay may not know the number of partitions."""
-    if not (argv[2] in _names(node.layout) if node.layout else _NAME.fullmatch(argv[2])):
-        raise CommandError(b"ERR not a name of the change feed; see RESPKV.FEED STREAMS")
+    name, layout = argv[2], node.layout
+    if layout is None:
+        is_valid = bool(_NAME.fullmatch(name))
+    elif _SPLIT_NAME.fullmatch(name):  # `_check_current` decides, as this node may lag
+        is_valid = node.semantics >= SPLIT_SEMANTICS
+    else:
+        is_valid = name in _names(Layout(layout.initial))
+    if not is_valid:
+        raise CommandError(_NOT_A_NAME)
+
+
+def _check_current(keyspace: Keyspace, name: bytes) -> None:
+    """Refuse a caller that has missed a split: it would leave the child's stream as it is."""
+    names = own_names(keyspace)
+    if name in names[:-1]:
+        raise CommandError(RENAMED)
+    if name != names[-1] if names else _SPLIT_NAME.fullmatch(name):
+        raise CommandError(_NOT_A_NAME)
 
 
 def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
@@ -63,7 +87,7 @@ def streams(keyspace: Keyspace, argv: Argv) -> Reply:
 def _names(layout: Layout | None) -> list[bytes]:
     if layout is None:
         return [FEED_NAME]
-    return [b"%b:{%b}" % (FEED_NAME, tag_of(slots.start)) for slots in layout.slots]
+    return [stream_name(layout, partition) for partition in range(layout.count)]
 
 
 @command(name="RESPKV.FEED|HELP", arity=2, flags=_FLAGS | READONLY, group="server")
@@ -80,10 +104,12 @@ def show_help(keyspace: Keyspace, argv: Argv) -> Reply:
 @_subcommand("STATUS", 3, READONLY)
 def status(keyspace: Keyspace, argv: Argv) -> Reply:
     """STATUS stream: return its settings and its extent; null if it is off."""
-    feed = keyspace.feed
+    feed, split = keyspace.feed, keyspace.split
     if not keyspace.is_feed(argv[2]):
+        if keyspace.has_feed and is_former_name(keyspace, argv[2]):
+            raise CommandError(RENAMED)
         return None
-    return {
+    reply: dict[bytes, Reply] = {
         b"keep": feed.keep,
         b"prefixes": feed.prefixes,
         b"length": feed.stream.length,
@@ -91,6 +117,10 @@ def status(keyspace: Keyspace, argv: Argv) -> Reply:
         b"horizon": format_id(feed.stream.horizon),
         b"last-id": format_id(feed.stream.last_id),
     }
+    if split.partitions and split.partition >= split.initial:
+        reply[b"parent"] = Layout(split.initial).parent_of(split.partition)
+        reply[b"split-id"] = format_id(feed.split_id)
+    return reply
 
 
 @_subcommand("ON", -4, WRITE | ADMIN)
@@ -98,6 +128,7 @@ def turn_on(keyspace: Keyspace, argv: Argv) -> Reply:
     """ON stream keep [prefix ...]: start recording, or change the retention."""
     feed, name, keep = keyspace.feed, argv[2], parse_int64(argv[3])
     prefixes = [] if b"" in argv[4:] else sorted(set(argv[4:]))
+    _check_current(keyspace, name)
     if keep < 1:
         raise CommandError(b"ERR the change feed must keep at least 1 event")
     if len(prefixes) > PREFIXES_MAX:
@@ -117,6 +148,7 @@ def turn_on(keyspace: Keyspace, argv: Argv) -> Reply:
 @_subcommand("OFF", 3, WRITE | ADMIN | FREES)
 def turn_off(keyspace: Keyspace, argv: Argv) -> Reply:
     """OFF stream: stop recording, and discard the events and the groups."""
+    _check_current(keyspace, argv[2])
     if keyspace.has_feed:
         keyspace.has_feed, keyspace.feed.keep = False, 0
         _restart(keyspace, TURNED_OFF)
@@ -127,8 +159,9 @@ def is_trimmed_for_memory(keyspace: Keyspace) -> bool:
     """Return whether the feed is on with the default retention, which maxmemory may shorten."""
     if not keyspace.has_feed or keyspace.node.semantics < TRIM_SEMANTICS:
         return False
-    partitions = keyspace.node.layout.count if keyspace.node.layout else 1
-    return keyspace.feed.keep == DEFAULT_KEEP // partitions
+    layout, match = keyspace.node.layout, _SPLIT_NAME.fullmatch(keyspace.feed.name)
+    shares = int(match[1]) if match else layout.initial if layout else 1
+    return keyspace.feed.keep == DEFAULT_KEEP // shares
 
 
 @command(name="RESPKV.TRIMFEED", arity=2, flags=WRITE | INTERNAL, group="internal",
@@ -142,25 +175,19 @@ def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _start(keyspace: Keyspace, name: bytes, prefixes: list[bytes]) -> None:
-    for db in range(len(keyspace.databases)):
-        if keyspace.contains_in(db, name):
+    for db, key in product(range(len(keyspace.databases)), own_names(keyspace) or [name]):
+        if keyspace.contains_in(db, key):
             raise CommandError(
                 b"ERR database %d has a key named %b, and the change feed needs that name: RENAME "
-                b"the key first" % (db, name)
+                b"the key first" % (db, key)
             )
     keyspace.has_feed, keyspace.feed.name, keyspace.feed.prefixes = True, name, prefixes
     _restart(keyspace, b"UNBLOCKED the change feed was turned on; send the command again")
 
 
 def _restart(keyspace: Keyspace, error: bytes) -> None:
-    """Empty the feed, and fail the calls that were admitted while its name meant something else."""
-    name = keyspace.feed.name
     keyspace.drop(keyspace.feed.restart(keyspace.to_unix_ms(keyspace.now_ms)))
-    for call in list(keyspace.blocked.by_id.values()):
-        if name in call.keys or (call.argv[0].upper() in _MOVES and call.argv[2] == name):
-            keyspace.blocked.answer(call, CommandError(error))
-    if keyspace.local.changed is not None:
-        keyspace.local.changed.append(name)
+    fail_waiting_calls(keyspace, error)
 
 
 def recheck_waiting_readers(keyspace: Keyspace) -> None:

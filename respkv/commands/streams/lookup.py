@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.commands.streams.ids import format_id
 from respkv.errors import CommandError, NoSuchKey, WrongType
+from respkv.keyspace.feed_streams import RENAMED, is_former_name
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.sorted_ids import SortedIds
 from respkv.keyspace.types.stream import Stream
@@ -36,8 +37,11 @@ def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
 
     Raises:
         WrongType: the key holds another type.
+        CommandError: the change feed had this name before a split.
     """
     value = lookup_readable(keyspace, key)
+    if value is None and keyspace.has_feed and is_former_name(keyspace, key):
+        raise CommandError(RENAMED)
     if value is None or isinstance(value, Stream):
         return value
     raise WrongType
@@ -57,7 +61,8 @@ def check_no_gap(keyspace: Keyspace, key: bytes, stream: Stream | None, after: i
     The ID 0 stands for the moment at which the feed was turned on.
     """
     if stream is None:
-        if key == keyspace.feed.name and 0 < after < keyspace.feed.stream.horizon:
+        feed = keyspace.feed
+        if 0 < after < feed.stream.horizon and (key == feed.name or is_former_name(keyspace, key)):
             raise CommandError(TURNED_OFF)
     elif after < stream.horizon and (after or stream.entries_added > stream.length):
         raise CommandError(

@@ -12,6 +12,7 @@ A chunk is one kind byte and a body, little endian throughout:
     restore    B  see `positions/restore.py`; omitted if nothing was ever restored
     requests   R  see `positions/requests.py`; omitted if RESPKV.ONCE was never used
     feed       E  see `types/feed.py`; omitted if the change feed was never on
+    split ID   N  `Feed.split_id`, u128; omitted when it is 0
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
     settings   G  see `cluster_wide/settings.py`; omitted if no option was ever shared

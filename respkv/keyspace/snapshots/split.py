@@ -2,6 +2,7 @@
 
 from respkv.errors import SlotMoved
 from respkv.keyspace.database import Database
+from respkv.keyspace.feed_streams import name_obstacle, split_feed
 from respkv.keyspace.halves import Half, Halves
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
@@ -63,14 +64,19 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
     halves = keyspace.split.halves
     if halves is None or halves.keys_left() or split_obstacle(keyspace):
         return
+    if name_obstacle(keyspace, halves.layout):
+        return
     halves.move_large_values()
     keyspace.split.halves = keyspace.touched = None
     layout, number = halves.layout, halves.layout.count - 1
     keyspace.split.record(layout.parent_of(number), layout)
+    feed = split_feed(keyspace, layout)
     if halves.upper is not None:
         child = keyspace.split_off = load_state(inherited_chunks(keyspace), halves.upper.backing)
         child.split.record(number, layout)
         child.split.voters = voters
+        child.feed, child.has_feed = feed, keyspace.has_feed
+        child.requests = keyspace.requests.copy()
         _use(child, halves.upper)
     for call in list(keyspace.blocked.by_id.values()):
         if slot_of(call.keys[0]) >= halves.first_upper_slot:

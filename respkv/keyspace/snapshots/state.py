@@ -52,7 +52,7 @@ def first_chunks(keyspace: Keyspace) -> Iterator[bytes]:
 
 
 def inherited_chunks(keyspace: Keyspace) -> Iterator[bytes]:
-    """Return those of the `first_chunks` that the child of a split starts with."""
+    """Return those of the `first_chunks` that the child of a split loads; see `finish_split`."""
     yield _header(keyspace)
     for section in SECTIONS:
         if section.is_inherited:
@@ -185,6 +185,15 @@ def _load_feed(keyspace: Keyspace, chunk: bytes) -> None:
         keyspace.feed.note_blocked(call.db, call.keys)
 
 
+def _dump_split_id(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.feed.split_id:
+        yield b"N" + keyspace.feed.split_id.to_bytes(16, "little")
+
+
+def _load_split_id(keyspace: Keyspace, chunk: bytes) -> None:
+    keyspace.feed.split_id = int.from_bytes(chunk[1:], "little")
+
+
 def _versioned(tag: bytes, state_of: Callable[[Keyspace], VersionedState]) -> Section:
     def dump(keyspace: Keyspace) -> Iterator[bytes]:
         state = state_of(keyspace)
@@ -205,8 +214,9 @@ SECTIONS: Final = (
     ),
     Section(b"I", _dump_imports, _load_imports),
     Section(b"B", _dump_restore, lambda keyspace, chunk: keyspace.restore.load(chunk)),
-    Section(b"R", _dump_requests, _load_requests, _freeze_requests),
+    Section(b"R", _dump_requests, _load_requests, _freeze_requests, is_inherited=False),
     Section(b"E", _dump_feed, _load_feed, _freeze_feed, is_inherited=False),
+    Section(b"N", _dump_split_id, _load_split_id, is_inherited=False),
     _versioned(b"F", lambda keyspace: keyspace.libraries),
     _versioned(b"U", lambda keyspace: keyspace.users),
     _versioned(b"G", lambda keyspace: keyspace.settings),

@@ -10,7 +10,7 @@ from respkv.keyspace.strings.packed import pack_items, unpack_items
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream import load as load_stream
 
-FEED_NAME: Final = b"__feed__"  # in cluster mode, followed by ":{hash tag}"
+FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `feed_streams.py`
 # Events about a whole database. Their key is empty, and prefixes do not apply to them.
 FLUSHED: Final = b"flushdb"
 SWAPPED: Final = b"swapdb"
@@ -33,6 +33,7 @@ class Feed:
         self.prefixes: list[bytes] = []
         self.keep: int = 0
         self.stream: Stream = Stream()
+        self.split_id: int = 0  # in the child of a split, the parent's last ID at that moment
         # Sorted, and a superset of the databases in which readers are blocked. Not replicated.
         self.awaited_in: list[int] = []
         self._last_ms: int = 0  # at most the time in the last ID; saves 128-bit arithmetic
@@ -58,8 +59,11 @@ class Feed:
             self._last_ms = now_ms
             entry_id = max(entry_id, now_ms << 64)
         stream.append(entry_id, [b"db", b"%d" % db if db else b"0", b"event", event, b"key", key])
-        if stream.length - self.keep > min(self.keep // 100, TRIM_BATCH_MAX):
-            self.trim(self.keep)
+        slack = min(self.keep // 100, TRIM_BATCH_MAX)
+        if stream.length - self.keep > slack:
+            # A split may halve `keep`, and the rate of events. Two for one keeps the old ones as long.
+            is_halved = stream.length - self.keep > slack + 1
+            self.trim(stream.length - 2 if is_halved else self.keep)
 
     def trim(self, keep: int) -> None:
         """Remove all but the newest `keep` events."""

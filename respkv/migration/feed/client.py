@@ -1,22 +1,24 @@
-"""Switches and reads the change feed of a deployment of any mode, across failovers and moves."""
+"""Switches and reads the change feed in any mode, across failovers and splits."""
 
 from collections import defaultdict
+from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.admin.feed import (
     BATCH_EVENTS,
     FEED,
     IS_OFF,
+    SPLIT,
     Cursor,
     Event,
     StreamStatus,
     parse_events,
     parse_status,
 )
-from respkv.keyspace.types.feed import DEFAULT_KEEP
+from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.migration.errors import MigrationError
 from respkv.remote.client import Refused
-from respkv.remote.refusals import is_unknown_command
+from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router
 from respkv.remote.slot_map import Address
 from respkv.remote.target import Target
@@ -48,19 +50,53 @@ class FeedClient:
 
     def turn_on(self, keep: int | None, prefixes: list[bytes]) -> None:
         """Turn on all streams. Without `keep`, a feed that is on retains its own."""
-        if keep is None:
-            default = DEFAULT_KEEP // len(self.names)
-            keep = max([each.keep for each in self.statuses() if each], default=default)
-        self.run([(name, (FEED, b"ON", name, keep, *prefixes)) for name in self.names])
+
+        def calls() -> list[Call]:
+            keeps = self._present_keeps() if keep is None else [keep] * len(self.names)
+            return [(FEED, b"ON", *each, *prefixes) for each in zip(self.names, keeps, strict=True)]
+
+        self._run_on_all(calls)
+
+    def _present_keeps(self) -> list[int]:
+        """Return the retention that was chosen, or else each stream's share of the default."""
+        statuses = self.statuses()
+        shares = [int(name.partition(b"}:")[2] or 0) for name in self.names]
+        unsplit = max(shares) // 2 or len(shares)
+        defaults = [DEFAULT_KEEP // (each or unsplit) for each in shares]
+        pairs = zip(statuses, defaults, strict=True)
+        chosen = [status.keep for status, default in pairs if status and status.keep != default]
+        return [max(chosen)] * len(defaults) if chosen else defaults
 
     def turn_off(self) -> None:
         """Turn off all streams."""
-        self.run([(name, (FEED, b"OFF", name)) for name in self.names])
+        self._run_on_all(lambda: [(FEED, b"OFF", name) for name in self.names])
 
     def statuses(self) -> list[StreamStatus | None]:
-        """Return the status of each stream, or None where it is off."""
-        replies = self.run([(name, (FEED, b"STATUS", name)) for name in self.names])
+        """Return the status of each stream, or None where it is off. This updates `names`."""
+        replies = self._run_on_all(lambda: [(FEED, b"STATUS", name) for name in self.names])
         return [reply and parse_status(reply) for reply in replies]
+
+    def is_sharded(self) -> bool:
+        """Return whether the deployment is in cluster mode by now."""
+        self.statuses()
+        return self.names != [FEED_NAME]
+
+    def _run_on_all(self, calls: Callable[[], list[Call]]) -> list[Any]:
+        """Run a call for each of `names`, and start again whenever a split has changed them."""
+        while True:
+            try:
+                own = calls()
+                return self.run(list(zip(self.names, own, strict=True)))
+            except Refused as refusal:
+                if code_of(refusal) != SPLIT:
+                    raise
+            self.names = self.router.retrying(self._newer_names)
+
+    def _newer_names(self) -> list[bytes]:
+        names: list[bytes] = self.router.call_once(self.router.nodes[0], FEED, b"STREAMS")
+        if names == self.names or len(names) < len(self.names):
+            raise Refused("TRYAGAIN the node has not learned of a split yet")
+        return names
 
     def require_on(self) -> list[StreamStatus]:
         """Like `statuses`, but raise MigrationError unless all streams are on."""
@@ -71,13 +107,20 @@ class FeedClient:
 
     def read(self, cursor: Cursor) -> list[Event]:
         """Return the next events of each stream, without waiting or moving the cursor."""
-        replies = self.run(
-            [
-                (name, (b"XREAD", b"COUNT", BATCH_EVENTS, b"STREAMS", name, after))
-                for name, after in zip(self.names, cursor.ids, strict=True)
-            ]
-        )
-        return [event for each in enumerate(replies) for event in parse_events(*each)]
+        while True:
+            if len(cursor.ids) != len(self.names):
+                cursor.follow_splits(self.require_on())
+            partitions = cursor.readable()
+            positions = [(self.names[each], cursor.ids[each]) for each in partitions]
+            read = b"XREAD", b"COUNT", BATCH_EVENTS, b"STREAMS"
+            try:
+                replies = self.run([(name, (*read, name, after)) for name, after in positions])
+                break
+            except Refused as refusal:
+                if code_of(refusal) != SPLIT:
+                    raise
+            cursor.follow_splits(self.require_on())
+        return [event for events in map(parse_events, partitions, replies) for event in events]
 
     def run(self, calls: list[tuple[bytes, Call]], db: int | None = None) -> list[Any]:
         """Run idempotent calls, each at the node that serves the key that it is paired with."""

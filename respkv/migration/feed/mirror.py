@@ -15,7 +15,7 @@ from typing import Any, Final
 from respkv.admin.feed import GAP, NOW, Cursor
 from respkv.keyspace.types.feed import FLUSHED, SWAPPED
 from respkv.migration.errors import MigrationError, ServerUnavailable
-from respkv.migration.feed.client import POLL_SECONDS, FeedClient
+from respkv.migration.feed.client import POLL_SECONDS, Call, FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.server import Server
@@ -83,27 +83,46 @@ class Mirror:
             self._functions = payload
 
     def _used_databases(self) -> list[int]:
-        if self._source.router.is_cluster_mode:
+        if self._source.is_sharded():
             return [0]
         count = int(self._source.router.call(b"CONFIG", b"GET", b"databases")[1])
-        sizes = [self._source.run([(b"", (b"DBSIZE",))], db)[0] for db in range(count)]
+        sizes = [self._run([(b"", (b"DBSIZE",))], db)[0] for db in range(count)]
         at_destination = self._destination.databases()
         return [db for db in range(count) if sizes[db] or db in at_destination]
 
     def _rescan(self, db: int) -> Iterator[list[bytes]]:
         """Yield the keys that only the destination has, and then all keys of the source."""
         for keys in self._destination.scan(db):
-            counts = self._source.run([(key, (b"EXISTS", key)) for key in keys], db)
+            counts = self._run([(key, (b"EXISTS", key)) for key in keys], db)
             yield [key for key, count in zip(keys, counts, strict=True) if not count]
-        scan, cursor = b"CLUSTERSCAN" if self._source.router.is_cluster_mode else b"SCAN", b""
+        try:
+            if not self._source.is_sharded():
+                yield from self._scan(b"SCAN", db)
+        except Refused:
+            if not self._source.is_sharded():
+                raise
+        if db == 0 and self._source.is_sharded():  # perhaps since the middle of that scan
+            yield from self._scan(b"CLUSTERSCAN", db)
+
+    def _scan(self, command: bytes, db: int) -> Iterator[list[bytes]]:
+        cursor = b""
         while cursor != b"0":  # a cursor stays valid at another leader
-            call = scan, cursor or b"0", b"COUNT", SCAN_KEYS
+            call = command, cursor or b"0", b"COUNT", SCAN_KEYS
             ((cursor, keys),) = self._source.run([(cursor, call)], db)
             yield keys
 
+    def _run(self, calls: list[tuple[bytes, Call]], db: int) -> list[Any]:
+        """Read at the source. The replies are None for a database that sharding has removed."""
+        try:
+            return self._source.run(calls, db)
+        except Refused:
+            if db == 0 or not self._source.is_sharded():
+                raise
+            return [None] * len(calls)
+
     def _copy(self, db: int, keys: list[bytes]) -> None:
         names = b"DUMP", b"PEXPIRETIME"
-        replies = self._source.run([(key, (name, key)) for key in keys for name in names], db)
+        replies = self._run([(key, (name, key)) for key in keys for name in names], db)
         values = {
             key: None if payload is None or deadline_ms == -2 else (payload, max(deadline_ms, 0))
             for key, payload, deadline_ms in zip(keys, replies[::2], replies[1::2], strict=True)

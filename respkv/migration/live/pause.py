@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from respkv.commands.generic.cluster_scan import tag_of
+from respkv.keyspace.slots import tag_of
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.live.sentinel import check_sentinel
 from respkv.migration.server import Server, Shard
