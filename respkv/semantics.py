@@ -39,6 +39,7 @@ SETTINGS_SEMANTICS: Final = 5  # CONFIG SET changes shared options on all nodes
 FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clients
 PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
 POPULATE_SEMANTICS: Final = 6  # RESPKV.POPULATE takes the number of its first key
+REPAIR_SEMANTICS: Final = 6  # nodes report their room, and the topology lists repaired nodes
 RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
 SPLIT_SEMANTICS: Final = 6  # partitions split with RESPKV.SPLIT, and the topology grows
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`

@@ -187,6 +187,8 @@ class Topology:
         self.requested_partitions = self.partitions  # splits beyond these are automatic
         self.rebalances_after_splits = False  # otherwise children stay on their parents' nodes
         self.placement_version = RING_PLACEMENT
+        # The nodes that automatic repair has drained, and how many replicas each had
+        self.repaired: dict[int, int] = {}
 
     @property
     def partitions(self) -> int:
@@ -232,6 +234,8 @@ class Topology:
             fields["growth"] = [self.requested_partitions, self.rebalances_after_splits]
         if self.placement_version != RING_PLACEMENT:
             fields["placement"] = self.placement_version
+        if self.repaired:
+            fields["repaired"] = list(self.repaired.items())
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
@@ -273,6 +277,7 @@ class Topology:
             if "growth" in fields:
                 topology.requested_partitions, topology.rebalances_after_splits = fields["growth"]
             topology.placement_version = fields.get("placement", RING_PLACEMENT)
+            topology.repaired = dict(fields.get("repaired", []))
             return topology
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"invalid topology: {error!r}") from None
@@ -294,6 +299,10 @@ class Topology:
             for each in placements
         ]
         return voters, [each.leader for each in placements]
+
+    def is_voter(self, number: int) -> bool:
+        """Return whether a node votes in a partition or in the metadata group."""
+        return any([number in each.voters for each in self.placements.values()])
 
     def moving(self) -> dict[int, PartitionPlacement]:
         """Return the placements of the partitions that are moving."""
@@ -364,6 +373,11 @@ class Topology:
 
     # --- changes -----------------------------------------------------------------------------
 
+    def set_state(self, number: int, state: str) -> None:
+        """Change a member's state; automatic repair then no longer regards it as its own."""
+        self.members[number].state = state
+        self.repaired.pop(number, None)
+
     def add(self, member: Member) -> None:
         """Add a node, or reactivate a drained one, and assign it its share of the replicas."""
         if member.node_id in self.removed:
@@ -376,7 +390,7 @@ class Topology:
         if known is None:
             self.members[number] = TopologyMember(member, member.node_id)
         else:
-            known.state = ACTIVE
+            self.set_state(number, ACTIVE)
         self.rebalance(number)
 
     def replace(self, old: int, member: Member) -> None:
@@ -392,7 +406,10 @@ class Topology:
                 each.set_target([number if voter == old else voter for voter in each.target()])
             if each.leader == old:
                 each.leader = number
+        is_repaired = old in self.repaired
         self._forget(old, member.node_id)
+        if is_repaired:  # it has no replicas to inherit
+            self.add(member)
         if member.zone == record.member.zone or not self._crowded():
             return
         if self._has_copysets:
@@ -437,11 +454,12 @@ class Topology:
                 f"only {left} nodes would remain for a replication factor of {self.replication_factor}: add a "
                 f"node first, or run respkv cluster replication-factor {left}"
             )
-        self.members[number].state = state
+        self.set_state(number, state)
         self.rebalance()
 
     def _forget(self, number: int, successor: str = "") -> None:
         self.removed[self.members.pop(number).member.node_id] = successor
+        self.repaired.pop(number, None)
         for each in self.placements.values():
             each.others.pop(number, None)
 
@@ -593,8 +611,9 @@ class Topology:
         """Cancel all planned splits and moves, including those of draining and leaving nodes."""
         self.rebalances_after_splits = False
         self.stop_splits()
-        for record in self.members.values():
-            record.state = ACTIVE
+        for number in self.members:
+            if number not in self.repaired or self.is_voter(number):  # a finished repair stays
+                self.set_state(number, ACTIVE)
         for each in self.placements.values():
             each.wanted = []
         if self.on_every_node:

@@ -89,6 +89,7 @@ class ClusterView:
         self.partitions = partitions
         self.replication_factor = replication_factor
         self.nodes: dict[int, NodeInfo] = {}
+        self.repaired: list[int] = []  # see `Topology.repaired`
         self.semantics: int = SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.leaders: list[int] = [0] * partitions
         self.terms: list[int] = [0] * partitions
@@ -156,6 +157,10 @@ class ClusterView:
         return [
             number for number, node in self.nodes.items() if node.up and number != self.own_number
         ]
+
+    def expected_nodes(self) -> int:
+        """Return the number of members, without those that are down and have been repaired."""
+        return len(self.nodes) - len([at for at in self.repaired if not self.nodes[at].up])
 
     def live_leader(self, partition: int) -> int:
         """Return the number of the node that leads a partition; 0: none is known, or it is down."""

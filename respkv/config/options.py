@@ -457,6 +457,15 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "cluster-repair-after",
+        "600",
+        parsers.number(0, 2**31 - 1),
+        True,
+        "seconds for which a node may be unreachable before its replicas are rebuilt on the other "
+        "nodes; 0 turns automatic repair off",
+        is_shared=True,
+    ),
+    Option(
         "cluster-move-bytes-per-second",
         "0",
         parsers.size(0),

@@ -107,7 +107,7 @@ class ClockMonitor:
         }
         own = Reading(now_ms, 0, self._clock.now_ms() - now_ms)
         readings = {view.own_number: own, **self._readings}
-        quorum = len(view.nodes) // 2 + 1
+        quorum = view.expected_nodes() // 2 + 1
         confirmed = [
             reading
             for reading in readings.values()

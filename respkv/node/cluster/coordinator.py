@@ -15,6 +15,7 @@ from respkv.cluster.client_ids import client_ids
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.locator import MOVED, hosts_to_dial
 from respkv.cluster.redirect import listener_warning
+from respkv.cluster.repair_status import repair_fields
 from respkv.cluster.replacements import (
     MemberList,
     Replacement,
@@ -40,6 +41,7 @@ from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.session import Session
 from respkv.node.cluster.acl_sync import AclSync
+from respkv.node.cluster.automatic_repair import AutomaticRepair
 from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
 from respkv.node.cluster.early_replacement import EarlyReplacement
@@ -346,6 +348,7 @@ class ClusterCoordinator:
                 self.view.nodes[number].up = False
             if number != self.view.own_number:
                 self._dial(number)
+        self.view.repaired = list(self.topology.repaired)
         self.network.replaced = set(self.topology.removed)
         self.view.replication_factor = min(self.topology.replication_factor, len(members))
         count = self.topology.partitions  # the view may know of one more
@@ -505,6 +508,7 @@ class ClusterCoordinator:
             self.learn_topology,
             self.joining_nodes,
             self.membership,
+            AutomaticRepair(node, partitions, self.topology),
         )
         self.early_replacement = EarlyReplacement(
             partitions,
@@ -664,8 +668,18 @@ class ClusterCoordinator:
             self._acl_sync.notify_peers(then)
 
     def readiness_fields(self) -> dict[str, object]:
-        """Return the INFO fields on unreachable peers and voter sets; none before `start`."""
-        return {} if self.early_replacement is None else self.health.info_fields()
+        """Return the INFO fields on peers, voters, repairs and splits; none before `start`."""
+        if self.early_replacement is None:
+            return {}
+        copied, keys = self.splits.progress()
+        return {
+            **self.health.info_fields(),
+            **repair_fields(self.metadata.repair.statuses().values()),
+            "splits_left": self.topology.wanted_partitions - self.topology.partitions,
+            "split_keys": keys,
+            "split_keys_copied": copied,
+            "split_obstacle": self.splits.obstacle,
+        }
 
     # --- ClusterService ----------------------------------------------------------------------
 

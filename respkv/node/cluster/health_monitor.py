@@ -136,7 +136,7 @@ class HealthMonitor:
         view = self._view
         if not self._unavailable:
             return False
-        is_in_minority = 2 * (1 + len(view.reachable_peers())) < len(view.nodes)
+        is_in_minority = 2 * (1 + len(view.reachable_peers())) < view.expected_nodes()
         return is_in_minority or len(self._unavailable) == view.partitions
 
     def _evict_clients(self) -> None:

@@ -19,6 +19,7 @@ from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
+from respkv.node.cluster.automatic_repair import AutomaticRepair
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
@@ -77,9 +78,11 @@ class MetadataGroup:
         learn: Callable[[Topology], None],
         joining_nodes: Callable[[], list[Member]],
         membership: Membership,
+        repair: AutomaticRepair,
     ) -> None:
         """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
         self.topology = topology
+        self.repair = repair
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._calls = calls
@@ -105,11 +108,12 @@ class MetadataGroup:
         if report is not self._reports.get(self._view.own_number):
             self.handle_report(self._view.own_number, report)
         replica = self._partitions.groups.get(METADATA)
-        if replica is None:
-            return
-        if not replica.lost_state:
+        if replica is not None and not replica.lost_state:
             with suppress(RecordDamaged):
                 self._read_topology(replica)
+        self.repair.tick(self.topology)
+        if replica is None:
+            return
         if replica.serving and replica.is_settled and not replica.lost_state:
             if self._has_work():
                 self._propose_changes(replica)
@@ -194,6 +198,7 @@ class MetadataGroup:
             or self._checked_version != self.topology.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
             or self._automatic_splits.must_stop(self.topology)
+            or self.repair.has_work
             or self._has_outdated_address()
             or self._has_outdated_mode()
         )
@@ -224,6 +229,7 @@ class MetadataGroup:
         _record_saved_child(proposal, self._reports)
         self._automatic_splits.stop_for_feed(proposal)
         proposal.finish_removals()
+        proposal = self.repair.revise(proposal)
         proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
@@ -303,6 +309,9 @@ class MetadataGroup:
             message = f"ERR no node {id_or_address} is waiting to join (waiting: {shown or 'none'})"
             raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
+        number = topology.number_of(member.node_id)
+        if number in topology.repaired and not self._is_up(number):
+            raise refusal(f"node {member.node_id} is unreachable: start it first")
         split = self._automatic_splits.add(topology, member)
         return {"new": member.node_id, **split, **topology.plan()}
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.redirect import ClientEndpoint, address_of
+from respkv.cluster.repair import missing_quorum
 from respkv.cluster.topology import METADATA, PartitionPlacement, Topology
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica
@@ -72,6 +73,9 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
             [not _has_majority(cluster, placement) for placement in placements]
         ),
         "moving": sum([placement.may_move for placement in placements]),
+        "repairs": [each._asdict() for each in cluster.metadata.repair.statuses().values()],
+        "partitions": topology.partitions,
+        "split": _split_status(cluster),
         "bytes": {
             partition: replica.keyspace.used_bytes()
             for partition, replica in cluster.partitions.replicas.items()
@@ -82,6 +86,23 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
             for partition, placement in topology.moving().items()
             if _leads(cluster, partition)
         },
+    }
+
+
+def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
+    """Return the planned splits, if any. Only the next parent's leader knows keys and obstacle."""
+    if not cluster.topology.is_splitting:
+        return None
+    copied, keys = cluster.splits.progress()
+    parent = cluster.view.layout.parent_of(cluster.topology.partitions)
+    up = {cluster.view.own_number, *cluster.view.reachable_peers()}
+    no_quorum = missing_quorum(cluster.topology, [parent, METADATA], up)
+    return {
+        "to": cluster.topology.wanted_partitions,
+        "partition": parent,
+        "keys": keys,
+        "keys_copied": copied,
+        "obstacle": cluster.splits.obstacle or no_quorum,
     }
 
 

@@ -1,0 +1,174 @@
+"""Runs automatic repair (`cluster/repair.py`) on the metadata leader, and reports it on every node."""
+
+import json
+import logging
+from typing import Final
+
+from respkv.cluster.repair import REACHED_BY_OTHERS, NodeReport, RepairPlan, missing_quorum
+from respkv.cluster.repair_status import (
+    COUNTDOWN,
+    HELD,
+    REBUILDING,
+    REPAIRED,
+    RETURNING,
+    RepairStatus,
+)
+from respkv.cluster.topology import ACTIVE, METADATA, Topology
+from respkv.node.cluster.node_reports import NodeReports
+from respkv.node.multiraft.node_rpc import Answered
+from respkv.node.multiraft.partitions import Partitions
+from respkv.node.node import Node
+from respkv.semantics import REPAIR_SEMANTICS
+from respkv.wire.run import Argv
+
+logger = logging.getLogger("respkv")
+
+FINDINGS: Final = b"REPAIR-FINDINGS"  # from the leader: `RepairPlan.down_ms` and `reasons` as JSON
+INTERVAL_MS: Final = 1_000  # between plans; also the age at which reports are outdated
+FINDINGS_LIFETIME_MS: Final = 5_000
+STABLE_MS_MAX: Final = 60_000  # a node that returns must stay reachable this long
+
+
+class AutomaticRepair:
+    """Sends nothing while all nodes are up, or repaired."""
+
+    def __init__(self, node: Node, partitions: Partitions, topology: Topology) -> None:
+        self.reports = NodeReports(node, partitions)
+        self._node = node
+        self._partitions = partitions
+        self._view = partitions.view
+        self._topology = topology
+        self._collected: dict[int, NodeReport] = {}
+        self._is_collecting = False
+        self._due_ms = 0
+        self._down_ms: dict[int, int] = {}
+        self._reasons: dict[int, str] = {}
+        self._found_ms = 0  # when the leader sent those two
+        self._logged: dict[int, tuple[str, int, str]] = {}
+        partitions.node_calls.handlers[FINDINGS] = self._handle_findings
+
+    @property
+    def _after_ms(self) -> int:
+        return 1000 * int(self._node.config["cluster-repair-after"])
+
+    @property
+    def _stable_ms(self) -> int:
+        return min(self._after_ms, STABLE_MS_MAX)
+
+    def tick(self, topology: Topology) -> None:
+        """Follow the topology, log changes, and as leader collect the reports for the next plan."""
+        self.reports.tick()
+        if topology is not self._topology:
+            self._follow(topology)
+        now_ms = self._node.runtime.monotonic_ms()
+        if now_ms < self._due_ms or self._is_collecting:
+            return
+        self._due_ms, self._collected = now_ms + INTERVAL_MS, {}
+        if now_ms - self._found_ms > FINDINGS_LIFETIME_MS:
+            self._down_ms, self._reasons = {}, {}
+        statuses = self.statuses()
+        self._log(statuses)
+        leads = self._partitions.metadata_leader == self._view.own_number
+        is_needed = any([each.state != REPAIRED for each in statuses.values()])
+        if leads and is_needed and not self._why_off():
+            self._is_collecting = True
+            self.reports.collect(self._store)
+
+    def _follow(self, topology: Topology) -> None:
+        before, self._topology = self._topology, topology
+        for number in sorted(before.repaired.keys() - topology.repaired.keys()):
+            record = topology.members.get(number)
+            if record is not None and record.state == ACTIVE:
+                logger.info("repair: node %s gets replicas again", record.member.node_id)
+                self.reports.restart_timer(number)  # or a cancelled repair would resume at once
+        if before.repaired != topology.repaired:
+            self._store({})
+            self._down_ms, self._reasons = {}, {}
+            self._log(self.statuses())
+
+    # --- on the leader -----------------------------------------------------------------------
+
+    def _store(self, reports: dict[int, NodeReport]) -> None:
+        self._collected, self._is_collecting = reports if self._is_collecting else {}, False
+        self._due_ms = self._node.runtime.monotonic_ms() + INTERVAL_MS
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `revise` has fresh reports to act on."""
+        return bool(self._collected) and not self._why_off()
+
+    def revise(self, proposal: Topology) -> Topology:
+        """Return the leader's next topology with the next step of repair, if one is due."""
+        view = self._view
+        if not self.has_work or self._collected.keys() - {view.own_number, *view.reachable_peers()}:
+            return proposal
+        returned = [
+            at for at in proposal.repaired if self.reports.unchanged_ms(at) >= self._stable_ms
+        ]
+        plan = RepairPlan(proposal, self._collected, self._after_ms, returned)
+        self._collected = {}
+        argv = [FINDINGS, json.dumps([[*plan.down_ms.items()], [*plan.reasons.items()]]).encode()]
+        self._handle_findings(view.own_number, argv, lambda _: None)
+        for peer in view.reachable_peers():
+            self._partitions.node_calls.notify(peer, argv)
+        return plan.topology
+
+    # --- reporting ---------------------------------------------------------------------------
+
+    def _handle_findings(self, _: int, argv: Argv, answered: Answered) -> None:
+        down_ms, reasons, *_later = json.loads(argv[1])
+        self._down_ms, self._reasons = dict(down_ms), dict(reasons)
+        self._found_ms = self._node.runtime.monotonic_ms()
+
+    def statuses(self) -> dict[int, RepairStatus]:
+        """Return the state of each node that awaits repair, or has not had its share since."""
+        topology, nodes = self._topology, self._view.nodes
+        return {
+            number: self._status(number)
+            for number, each in topology.members.items()
+            if number in nodes
+            and (number in topology.repaired or (each.state == ACTIVE and not nodes[number].up))
+        }
+
+    def _status(self, number: int) -> RepairStatus:
+        topology, view = self._topology, self._view
+        groups = {at for at, each in topology.placements.items() if number in each.voters}
+        left = len(groups - {METADATA})
+        up = {view.own_number, *view.reachable_peers()}
+        reason = missing_quorum(topology, [METADATA], up) or self._reasons.get(number, "")
+        elapsed_ms, wait_ms = self.reports.unchanged_ms(number), 0
+        if number in up:
+            state, wait_ms, reason = RETURNING, self._stable_ms, self._why_off() or reason
+        elif number in topology.repaired:
+            state, reason = (REBUILDING, reason) if groups else (REPAIRED, "")
+        else:
+            reason, wait_ms = self._why_off() or reason, self._after_ms
+            if number in self._down_ms:
+                age_ms = self._node.runtime.monotonic_ms() - self._found_ms
+                elapsed_ms = self._down_ms[number] + age_ms
+            elif elapsed_ms > wait_ms + FINDINGS_LIFETIME_MS:
+                reason = reason or REACHED_BY_OTHERS
+            state = HELD if reason else COUNTDOWN
+        seconds_left = max(0, -((elapsed_ms - wait_ms) // 1000))
+        total = max(left, topology.repaired.get(number, 0))
+        return RepairStatus(view.nodes[number].node_id, state, seconds_left, total, left, reason)
+
+    def _why_off(self) -> str:
+        if self._topology.on_every_node:
+            return (
+                "in replicated mode every node has all data already; start the node or use respkv "
+                "cluster replace"
+            )
+        if not self._after_ms:
+            return "cluster-repair-after is 0"
+        if self._view.semantics < REPAIR_SEMANTICS:
+            return "respkv cluster upgrade has not been run"
+        return ""
+
+    def _log(self, statuses: dict[int, RepairStatus]) -> None:
+        before, self._logged = self._logged, {}
+        for number, status in statuses.items():
+            self._logged[number] = (status.state, status.replicas_left, status.reason)
+            if self._logged[number] != before.get(number):
+                level = logging.WARNING if status.state == REBUILDING else logging.INFO
+                logger.log(level, "node %s: %s", status.id, status.describe())
