@@ -2,13 +2,15 @@
 
 import secrets
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any, Final
 
+from respkv.backup.errors import BackupError
 from respkv.errors import NeedsUpgrade
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.base import PIECE_BYTES, Command
-from respkv.remote.client import Refused, pack_command
-from respkv.remote.layout import layout_of, read_status, routing_keys
+from respkv.remote.client import Refused, Unreachable, pack_command
+from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys
 from respkv.remote.pipeline import Pipeline
 from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router
@@ -29,7 +31,8 @@ class Fence:
         self._router = router
         self._pipeline = Pipeline(router)
         self._run = secrets.token_hex(8)
-        layout = layout_of(read_status(router.call))
+        status = read_status(router.call)
+        layout = layout_of(status)
         self._partition_of_slot = layout.partition_of_slot()
         self._serials = [0] * layout.count
         # The marker's partition is taken first and released last, so it decides between two runs.
@@ -39,15 +42,21 @@ class Fence:
         self._versions = {
             key: router.call(COMMAND, b"VERSION", key, key=key) for key in self._keys.values()
         }
+        is_open = any([each and not each.endswith(b".") for each in self._versions.values()])
+        if status["is_splitting"] and not is_open:  # otherwise the splits wait for that run
+            raise BackupError(IS_SPLITTING)
         self._queued: dict[int, list[bytes]] = {}
         self._queued_bytes = 0
 
     def begin(self, marker: str) -> int:
         """Take over all partitions, and store any marker. Return the number of keys, with it."""
-        return sum(
+        keys: int = sum(
             self._call(b"BEGIN", key, version, marker if key == MARKER else "")
             for key, version in self._versions.items()
         )
+        if has_split(self._router, self._versions, len(self._serials)):
+            raise BackupError(IS_SPLITTING)
+        return keys
 
     def add(self, key: bytes, commands: bytes) -> None:
         """Queue encoded commands on one key."""
@@ -80,6 +89,13 @@ class Fence:
         """End the run, and remove its marker."""
         for key in reversed(self._versions):
             self._call(b"FINISH", key, int(has_marker and key == MARKER))
+
+    def abort(self) -> None:
+        """End the run, which keeps partitions from splitting, if the target responds at once."""
+        self._router.close()  # replies may be outstanding
+        with suppress(Refused, Unreachable):
+            for key in reversed(self._versions):
+                self._router.call_once(self._router.address_of(key), *self.aborting_command(key))
 
     def aborting_command(self, temporary: bytes) -> Command:
         """Return the command that deletes a half-built value, and refuses its late batches."""

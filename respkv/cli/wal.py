@@ -18,12 +18,13 @@ from respkv.backup.history.survivors import history_of_directories
 from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
 from respkv.errors import LOST_QUORUM_ADVICE
+from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked, FileSystem
 from respkv.log.salvage import describe_segment, needed_states, plan_salvage, salvage
 from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_rolled_back
-from respkv.node.multiraft.cluster_file import is_member
+from respkv.node.multiraft.cluster_file import is_member, stored_membership
 from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
 
 _UNCHANGED: Final = (
@@ -149,7 +150,9 @@ def _repair(fs: FileSystem, path: str, accept_loss: bool, has_peers: bool) -> in
     if has_peers and is_marked_rolled_back(fs, path):
         print(_ROLLED_BACK)
         return None
-    plan = plan_salvage(fs, path)
+    topology = stored_membership(fs, path)[1]
+    children = range(topology.initial_partitions, PARTITIONS_MAX) if topology else range(0)
+    plan = plan_salvage(fs, path, children)
     for name in needed_states(fs, path, plan):
         state = SavedState(path, name)
         state.verify()

@@ -1,11 +1,18 @@
 """`respkv wal dump` and `salvage`: prints a WAL, truncates a damaged one, or amends an entry."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from respkv.entry import NOOP, Entry
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
-from respkv.log.directory import has_identity, refuse_missing_log, state_file, write_identity
+from respkv.log.directory import (
+    STATE_PREFIXES,
+    has_identity,
+    refuse_missing_log,
+    state_file,
+    write_identity,
+)
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition, replay
 from respkv.log.records import (
@@ -81,7 +88,8 @@ def describe_record(record: Record) -> str:
 class SalvagePlan:
     """The segments and batches that a salvage would retain or drop, with a report in `lines`."""
 
-    def __init__(self) -> None:
+    def __init__(self, children: range) -> None:
+        self.children = children  # the numbers of the partitions that a split creates
         self.lines: list[str] = []
         self.needed = False
         self.retained: list[Segment] = []
@@ -93,15 +101,19 @@ class SalvagePlan:
         self.next_lsn = 0
         self.intact: Recovery | None = None  # the recovered state, if the log is intact
 
+    def needs_file(self, partition: int, index: int) -> bool:
+        """Return whether a state is neither empty, nor a child's first, which its parent's log has."""
+        return index > (1 if partition in self.children else 0)
 
-def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
+
+def plan_salvage(fs: FileSystem, directory: str, children: range = range(0)) -> SalvagePlan:
     """Plan a salvage: find the longest undamaged prefix of the log.
 
     Raises:
         LogDamaged: there is no such prefix, because the start of the log is lost.
         UnknownFormat: a newer version wrote the log.
     """
-    plan = SalvagePlan()
+    plan = SalvagePlan(children)
     try:
         identity = has_identity(fs, directory)
         recovery = recover(fs, directory)
@@ -151,8 +163,17 @@ def needed_states(fs: FileSystem, directory: str, plan: SalvagePlan) -> list[str
         for number, found in plan.partitions.items()
     }
     needed.update({mark.partition: (mark.index, mark.term) for mark in plan.marks})
+    for name in fs.names(directory) if plan.needed else ():
+        with suppress(ValueError):
+            child = SnapshotName(name).partition if name.startswith(STATE_PREFIXES) else -1
+            if child in plan.children and not needed.get(child, (0, 0))[0]:
+                raise LogDamaged(directory, 0, f"the log of partition {child} is lost")
     states = [SnapshotName(snapshot_name(number, *last)) for number, last in needed.items()]
-    return [state_file(fs, directory, state) for state in states if state.index]
+    return [
+        state_file(fs, directory, state)
+        for state in states
+        if plan.needs_file(state.partition, state.index)
+    ]
 
 
 def _runs(names: list[str]) -> list[list[str]]:
@@ -196,7 +217,7 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
         segment.batches = []
         if segment.later:
             break
-    marks = [_mark(fs, directory, number, found) for number, found in partitions.items()]
+    marks = [_mark(fs, directory, number, found, plan) for number, found in partitions.items()]
     if not retained or None in marks:
         return False
     plan.retained, plan.dropped, plan.partitions, plan.next_lsn = (
@@ -210,7 +231,7 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
 
 
 def _mark(
-    fs: FileSystem, directory: str, number: int, found: RecoveredPartition
+    fs: FileSystem, directory: str, number: int, found: RecoveredPartition, plan: SalvagePlan
 ) -> SnapshotMark | None:
     """Return the record that links a partition to its newest snapshot; index 0: none is needed.
 
@@ -219,7 +240,8 @@ def _mark(
     names = [*snapshots(fs, directory, number), *checkpoints(fs, directory, number)]
     names.sort(key=lambda name: name.index)
     has_own = any(name.index == found.snapshot_index for name in names)
-    if not found.lacks_entries and (has_own or not found.snapshot_index):
+    is_unsaved = not names and not plan.needs_file(number, found.snapshot_index)
+    if not found.lacks_entries and (has_own or is_unsaved or not found.snapshot_index):
         return SnapshotMark(number, 0, 0, False)
     if not names or names[-1].index < found.base_index:
         return None

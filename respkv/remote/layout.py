@@ -2,11 +2,17 @@
 
 import itertools
 import json
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, Final
 
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.remote.client import Refused
+from respkv.remote.router import Router
+
+IS_SPLITTING: Final = (
+    "the target is splitting its partitions: run this command again once respkv cluster "
+    "partitions shows no split"
+)
 
 
 def read_status(call: Callable[..., Any]) -> dict[str, Any]:
@@ -24,6 +30,14 @@ def read_status(call: Callable[..., Any]) -> dict[str, Any]:
 def layout_of(status: dict[str, Any]) -> Layout:
     """Return the layout that a node has reported."""
     return Layout(status["initial_partitions"], status["partitions"])
+
+
+def has_split(router: Router, keys: Iterable[bytes], count: int) -> bool:
+    """Return whether the partition of any key has split since the deployment had `count` of them.
+
+    The answer stays valid while an import or a restore is open there. It needs semantics 6.
+    """
+    return any(router.call(b"RESPKV.IMPORT", b"PARTITIONS", key, key=key) > count for key in keys)
 
 
 def routing_keys(layout: Layout) -> list[bytes]:

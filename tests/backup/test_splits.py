@@ -1,11 +1,35 @@
 """The tools, with a cluster that splits its partitions while they run or before."""
 
+from contextlib import ExitStack, closing
+
 import pytest
 
+from respkv.backup.fence import Fence
+from respkv.backup.history.cut import cut_at_end
+from respkv.backup.history.replay import replay
+from respkv.backup.history.survivors import history_of_directories
+from respkv.cli.wal import wal
+from respkv.migration.server import ALL_SLOTS
+from respkv.migration.target import deployment as importing
+from respkv.migration.target.batches import Batches
+from respkv.remote.errors import ToolError
+from respkv.remote.router import Router
+from respkv.remote.target import Target
+from respkv.simulation.machine import DIRECTORY
 from tests.backup.deployment import Deployment
-from tests.backup.tools import Follow, create, logged_writes, quiet_moment, restore_into, succeed
-from tests.cluster.split.splits import partitions_at, request_split, split
+from tests.backup.tools import (
+    Follow,
+    create,
+    fail,
+    logged_writes,
+    quiet_moment,
+    restore_into,
+    succeed,
+)
+from tests.cluster.split.splits import partitions_at, request_split, split, wait_for_split
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.simulated import SimulatedCluster
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
@@ -55,3 +79,75 @@ def test_one_generation_restores_moments_before_during_and_after_splits(target, 
         target.clear()
         restore_into(target, url, "--before", flush["id"])
         assert list(map(int, target.call("MGET", *KEYS))) == moments[count][0]
+
+
+def test_no_tool_writes_by_an_outdated_layout(source, url, tmp_path):
+    source.run(*[("SET", key, "1") for key in KEYS])
+    create(url, source)
+    succeed("export", tmp_path / "dump.rdb", "--port", source.port)
+    with LocalCluster(tmp_path, "--cluster-partitions", "1", count=1) as cluster:
+        (node,) = cluster.nodes
+        seed = Target("127.0.0.1", node.port, "")
+        import_ = "import", tmp_path / "dump.rdb", "--port", node.port
+        with closing(Router(seed, 30)) as router, closing(importing.Deployment(seed, 30)) as opened:
+            fence, batches = Fence(router), Batches(opened, ALL_SLOTS, importing.Request("file"))
+            split(cluster, 2)
+            with pytest.raises(ToolError, match="is splitting"):
+                batches.open()
+            batches.withdraw()
+            assert "upgrade" in str(node.call("RESPKV.IMPORT", "SEEK", "0", "shard", "", "new"))
+            with pytest.raises(ToolError, match="is splitting"):
+                fence.begin("")
+        request_split(cluster, 4)  # it waits for that run, as for one that was killed
+        assert "is splitting" in fail(*import_)
+        wait_until(lambda: "a restore is unfinished" in node.log_text())
+        restore_into(node, url)
+        wait_for_split(cluster, 4)
+        for command in (import_, ("restore", url, "--port", node.port)):
+            node.call("FLUSHALL")
+            succeed(*command)
+            assert increment(cluster) == [2] * len(KEYS)
+
+
+def copy_directory(node, destination):
+    disk = node.machine.disk
+    destination.mkdir()
+    for name in disk.names(DIRECTORY):
+        with closing(disk.open(f"{DIRECTORY}/{name}")) as file:
+            (destination / name).write_bytes(file.read_at(0, file.size()))
+    return str(destination)
+
+
+def values_in(directory):
+    """Return the values of `KEYS` in a directory, each of which must come once."""
+    items = []
+    with ExitStack() as resources:
+        history = history_of_directories([directory], False, resources)
+        warnings = replay(
+            history, cut_at_end(history), lambda at, _: items.extend(at.database.iter_items())
+        )
+    assert history.warnings + warnings == []
+    return [int(value) for key in KEYS for name, value, _ in items if name == key.encode()]
+
+
+def test_a_directory_is_whole_at_each_step_of_a_split(tmp_path):
+    copies = {}
+    with SimulatedCluster("--cluster-partitions", "1", count=1) as cluster:
+        (node,) = cluster.nodes
+        member, values = node.machine.member, increment(cluster)
+        node.call("SAVE")
+        node.raw_client().send("RESPKV.MEMBERS", "PARTITIONS", "4")
+        while member.topology.partitions < 4:
+            cluster.advance(0.001)
+            step = tuple(
+                (each.keyspace.split.halves is None, each.snapshot_index)
+                for each in member.partitions.replicas.values()
+            )
+            if step not in copies:
+                copies[step] = copy_directory(node, tmp_path / str(len(copies))), values
+                values = increment(cluster)
+                copies[step, "written"] = copy_directory(node, tmp_path / str(len(copies))), values
+    assert any(step[-1] == (True, 1) for step in copies), "no child was unsaved"
+    for directory, values in copies.values():
+        assert values_in(directory) == values
+        assert wal(["salvage", directory]) == 0

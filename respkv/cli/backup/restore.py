@@ -119,6 +119,8 @@ def _restore(options: argparse.Namespace) -> int:
         try:
             run.run(request, is_repeat=begun_ms is not None)
         except BaseException as error:
+            if fence is not None and not options.dry_run:
+                fence.abort()
             if run.outcome.has_begun:
                 note = _NO_DEFAULT_USER if run.outcome.has_all_keys else _INCOMPLETE
                 error.add_note(note)

@@ -27,7 +27,7 @@ from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
-from respkv.semantics import FENCING_SEMANTICS, NEWER_COMMANDS_SEMANTICS
+from respkv.semantics import FENCING_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import parse_batch
 from respkv.wire.run import Run
@@ -35,6 +35,7 @@ from respkv.wire.run import Run
 CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
 POSITION_ERROR: Final = b"POSITION the import is at another position"
 _NOT_EMPTY: Final = b"NOTEMPTY an import cannot begin in a partition that has keys"
+_OLD_TOOL: Final = b"ERR this partition has split: upgrade this tool to respkv 0.4.0"
 
 _subcommand: Final = ToolCommand("RESPKV.IMPORT", NEWER_COMMANDS_SEMANTICS).subcommand
 
@@ -51,6 +52,12 @@ def written(keyspace: Keyspace, argv: Argv) -> Reply:
     return [keyspace.imports.client_writes, keyspace.imports.written_key]
 
 
+@_subcommand("PARTITIONS", 3, READONLY, SPLIT_SEMANTICS)
+def partitions(keyspace: Keyspace, argv: Argv) -> Reply:
+    """PARTITIONS key: return their number just after this one's last split, or 0."""
+    return keyspace.split.partitions
+
+
 @_subcommand("OPEN", 7, WRITE | FREES, FENCING_SEMANTICS)
 def open_(keyspace: Keyspace, argv: Argv) -> Reply:
     """OPEN key source old new policy: like SEEK, but never begin an import over other data.
@@ -63,7 +70,7 @@ def open_(keyspace: Keyspace, argv: Argv) -> Reply:
     is_first = not (imports.is_open() or argv[4] or imports.outcome == REOPENED)
     if is_first and any([database.size() for database in keyspace.databases]):
         raise CommandError(_NOT_EMPTY)
-    seek(keyspace, argv[:6])
+    _seek(keyspace, argv[:6])
     if imports.write_policy != REFUSE:
         imports.write_policy = argv[6]
     keyspace.watches_writes = True
@@ -73,6 +80,13 @@ def open_(keyspace: Keyspace, argv: Argv) -> Reply:
 @_subcommand("SEEK", 6, WRITE | FREES)
 def seek(keyspace: Keyspace, argv: Argv) -> Reply:
     """SEEK key source old new: change a position; an empty one is none."""
+    if argv[5] and not argv[4] and keyspace.split.partitions > 1:
+        raise CommandError(_OLD_TOOL)  # a tool that knows the slots of the halves uses OPEN
+    _seek(keyspace, argv)
+    return OK
+
+
+def _seek(keyspace: Keyspace, argv: Argv) -> None:
     name, old, new = argv[3:]
     if not _is_repeat(keyspace, name, old, new):
         keyspace.imports.positions[name] = new
@@ -81,7 +95,6 @@ def seek(keyspace: Keyspace, argv: Argv) -> Reply:
             del keyspace.imports.positions[name]
             if not keyspace.imports.is_open():
                 end(keyspace, [*argv[:3], b""])
-    return OK
 
 
 @_subcommand("APPLY", 7, WRITE | DENYOOM)

@@ -79,6 +79,7 @@ class Batches:
         self._pipeline, self.size = Pipeline(self.deployment.router), 0
         self.may_have_keys |= is_resumed
         positions = [self._take_over(at, batch, is_resumed) for at, batch in self._batches.items()]
+        self.deployment.check_slots(self._batches)
         self.is_open = True
         return positions
 

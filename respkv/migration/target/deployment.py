@@ -1,7 +1,7 @@
 """The target of an import: its layout, and the positions that its partitions hold."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -10,7 +10,7 @@ from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import ImportEnded, MigrationError, shown
 from respkv.remote.capacity import count_keys
 from respkv.remote.client import Refused
-from respkv.remote.layout import layout_of, read_status, routing_keys
+from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router
 from respkv.remote.target import Target
@@ -78,6 +78,7 @@ class Deployment:
         self.id: str = status["ids"][0]
         self.is_cluster_mode = self.router.is_cluster_mode
         self.databases: int = 1 if self.is_cluster_mode else status["databases"]
+        self._is_splitting: bool = status["is_splitting"]
         layout = layout_of(status)
         self.partition_of_slot = layout.partition_of_slot()
         self.routing_keys = routing_keys(layout)
@@ -139,6 +140,12 @@ class Deployment:
                 "Import into a new deployment"
             ) from None
 
+    def check_slots(self, partitions: Iterable[int]) -> None:
+        """Raise a `MigrationError` if any of these partitions had split before it was opened."""
+        keys = [self.routing_keys[partition] for partition in partitions]
+        if self.has_fencing and has_split(self.router, keys, len(self.routing_keys)):
+            raise MigrationError(IS_SPLITTING)
+
     def partitions_of(self, slots: bytes) -> list[int]:
         """Return the partitions that hold the keys of a shard."""
         return sorted({self.partition_of_slot[slot] for slot in range(SLOTS) if slots[slot]})
@@ -159,10 +166,12 @@ class Deployment:
         """Check that the target is empty, or holds an unfinished run of this request.
 
         Raises:
-            MigrationError: it has other data.
+            MigrationError: it has other data, or is splitting.
         """
         begun = self.open_request()
-        if begun is None:
+        if begun is None:  # otherwise the splits wait for it
+            if self._is_splitting:
+                raise MigrationError(IS_SPLITTING)
             if keys := count_keys(self.router):
                 used = ", and clients may use its finished import" * self.is_finished()
                 raise MigrationError(
