@@ -6,9 +6,9 @@ commands of a request. Steps may arrive in any order. A higher sequence acknowle
 The limits and the size estimates decide what is evicted, so they are part of the semantics.
 """
 
-from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from respkv.errors import CommandError
@@ -31,6 +31,7 @@ ITEM_BYTES: Final = 40
 STEP_BYTES: Final = 64  # replaces `REPLY_BYTES` in a record, from `USER_QUOTA_SEMANTICS` on
 DIGITS_MAX: Final = 18
 REPLIES_PER_STEP: Final = 512  # of a dump
+OLDEST_CACHED: Final = 128
 
 BAD_TICKET: Final = b"ERR the sequence must be a number of at most 18 digits, or NUMBER.STEP"
 SUPERSEDED: Final = (
@@ -69,17 +70,47 @@ class Result:
         self.reply = reply
 
 
+class UseOrder:
+    """Records by client, least recently used first. An OrderedDict is too slow to copy at a split."""
+
+    def __init__(self, records: "dict[bytes, Record]") -> None:
+        self.records = records
+        self._oldest: dict[bytes, None] = {}  # a dict scans its deleted entries to find the first
+
+    def copy(self) -> "UseOrder":
+        """Return a copy that shares the records."""
+        return UseOrder(self.records.copy())
+
+    def oldest(self) -> "Record":
+        """Return the first record."""
+        if not self._oldest:
+            self._oldest = dict.fromkeys(islice(self.records, OLDEST_CACHED))
+        return self.records[next(iter(self._oldest))]
+
+    def remove(self, client: bytes) -> "Record":
+        """Remove a record and return it."""
+        if client in self._oldest:
+            del self._oldest[client]
+        record = self.records[client]
+        del self.records[client]
+        return record
+
+    def move_to_end(self, client: bytes) -> None:
+        """Make a record the most recently used."""
+        self.records[client] = self.remove(client)
+
+
 class Quota:
     """The records that can evict each other: those of one user."""
 
     def __init__(self, forgotten: Forgotten) -> None:
-        self.clients: OrderedDict[bytes, None] = OrderedDict()  # least recently used first
+        self.clients = UseOrder({})
         self.forgotten = forgotten
         self.size = 0  # without `large_size`
         self.large_size = 0
         self.is_replaced = False  # by a split. Both partitions have its records, so none may change
 
-    def successor(self, clients: "OrderedDict[bytes, None]") -> "Quota":
+    def successor(self, clients: UseOrder) -> "Quota":
         """Return an equal quota for one side of a split."""
         other = Quota(self.forgotten.copy())
         other.clients, other.size, other.large_size = clients, self.size, self.large_size
@@ -124,7 +155,8 @@ class Requests:
     """The records of one partition, least recently used first."""
 
     def __init__(self) -> None:
-        self.records: OrderedDict[bytes, Record] = OrderedDict()
+        self.records: dict[bytes, Record] = {}
+        self._order = UseOrder(self.records)
         self.forgotten = Forgotten()  # of any user: before the quotas, or by a restored source
         self.size = 0
         self._has_user_quotas = False
@@ -186,21 +218,21 @@ class Requests:
         quota = record.quota
         if record.used_ms != now_ms:
             record.used_ms = now_ms
-            self.records.move_to_end(self._client)
+            self._order.move_to_end(self._client)
             quota.clients.move_to_end(self._client)
         self._add_reply(record, self._step, checksum, reply)
         if quota.large_size > BYTES_MAX:
             self._drop_large_replies(quota)
         while quota.size > BYTES_MAX:
-            self._forget(next(iter(quota.clients)), unix_ms)
+            self._forget(quota.clients.oldest(), unix_ms)
 
     def has_expired(self, now_ms: int) -> bool:
         """Return whether the oldest record is due to be forgotten."""
-        return self.size != 0 and next(iter(self.records.values())).used_ms + KEPT_MS < now_ms
+        return self.size != 0 and self._order.oldest().used_ms + KEPT_MS < now_ms
 
     def forget_oldest(self, unix_ms: int) -> None:
         """Drop the least recently used record."""
-        self._forget(next(iter(self.records)), unix_ms)
+        self._forget(self._order.oldest(), unix_ms)
 
     def forget_all(self, unix_ms: int) -> Iterator[bytes]:
         """Drop all records, and yield what remains of them, as chunks for `Forgotten.merge`."""
@@ -213,6 +245,7 @@ class Requests:
         """Return a copy for the child of a split. Each side copies a record when it changes it."""
         other = Requests()
         other.records = self.records.copy()
+        other._order = UseOrder(other.records)
         other.size, other._has_user_quotas = self.size, self._has_user_quotas
         other._shared = self._shared.successor(self._shared.clients.copy())
         self._shared = self._shared.successor(self._shared.clients)
@@ -249,6 +282,7 @@ class Requests:
     def _own_copy(self, record: Record) -> Record:
         own = self.records[record.client] = record.copy()
         own.quota = self._quota_of(_user_of(record.client))
+        own.quota.clients.records[own.client] = own
         return own
 
     def _chunks(self, records: Iterable[Record]) -> Iterator[bytes]:
@@ -275,8 +309,8 @@ class Requests:
             self._add_reply(record, fields[at], fields[at + 1], fields[at + 2])
 
     def _begin_user_quotas(self) -> None:
-        records, self.records = self.records, OrderedDict()
-        self._shared.clients.clear()
+        records, self.records = self.records, {}
+        self._order, self._shared.clients = UseOrder(self.records), UseOrder({})
         self._has_user_quotas, self.size = True, 0
         for record in records.values():
             self._load_record(_head_fields(record) + _reply_fields(record.steps, record.replies))
@@ -292,17 +326,17 @@ class Requests:
     def _add_record(self, client: bytes, first: int) -> Record:
         quota = self._quota_of(_user_of(client))
         record = self.records[client] = Record(client, first, quota)
-        quota.clients[client] = None
+        quota.clients.records[client] = record
         quota.size += RECORD_BYTES + len(client)
         self.size += RECORD_BYTES + len(client)
         return record
 
-    def _forget(self, client: bytes, unix_ms: int) -> None:
-        if self.records[client].quota.is_replaced:
-            self._own_copy(self.records[client])
-        record = self.records.pop(client)
-        quota = record.quota
-        del quota.clients[client]
+    def _forget(self, record: Record, unix_ms: int) -> None:
+        if record.quota.is_replaced:
+            record = self._own_copy(record)
+        client, quota = record.client, record.quota
+        self._order.remove(client)
+        quota.clients.remove(client)
         self._client, self._record = b"", None
         self._resize(record, 0)
         quota.size -= RECORD_BYTES + len(client)
@@ -324,8 +358,7 @@ class Requests:
 
     def _drop_large_replies(self, quota: Quota) -> None:
         """Free a quarter of the limit. The records stay, so that running pipelines can go on."""
-        for client in quota.clients:
-            record = self.records[client]
+        for record in quota.clients.records.values():
             if record.size > LARGE_BYTES:
                 self._drop_replies(self._changeable(record))
                 if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:
