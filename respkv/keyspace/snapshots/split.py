@@ -2,7 +2,7 @@
 
 from respkv.errors import SlotMoved
 from respkv.keyspace.database import Database
-from respkv.keyspace.feed_streams import name_obstacle, split_feed
+from respkv.keyspace.feed_streams import name_obstacle, rename_feed, split_feed
 from respkv.keyspace.halves import Half, Halves
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
@@ -10,25 +10,26 @@ from respkv.keyspace.snapshots.state import inherited_chunks, load_state
 from respkv.storage.damage import RecordDamaged
 
 
-def split_obstacle(keyspace: Keyspace) -> str:
-    """Return why a keyspace cannot split now; empty if it can."""
+def split_obstacle(keyspace: Keyspace, layout: Layout | None = None) -> str:
+    """Return why a keyspace cannot split now, to give `layout`; empty if it can."""
     if keyspace.imports.is_open():
         return "an import is unfinished"
     if keyspace.restore.is_open():
         return "a restore is unfinished"
     if any([database.size() for database in keyspace.databases[1:]]):
         return "a database other than 0 has keys"
-    return ""
+    return "" if layout is None else name_obstacle(keyspace, layout)
 
 
 def shard_keyspace(keyspace: Keyspace) -> None:
     """Make the keyspace of replicated mode that of a cluster's only partition."""
-    if keyspace.split.partitions or split_obstacle(keyspace):
+    if keyspace.split.partitions or split_obstacle(keyspace, Layout(1)):
         return
+    keyspace.split.record(0, Layout(1))
+    rename_feed(keyspace)
     for call in list(keyspace.blocked.by_id.values()):
         keyspace.blocked.answer(call, SlotMoved())
     keyspace.resize_databases(1)
-    keyspace.split.record(0, Layout(1))
 
 
 def begin_split(keyspace: Keyspace, layout: Layout) -> None:
@@ -62,9 +63,7 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
     """Keep the lower half, and leave the child's state in `Keyspace.split_off`."""
     copy_keys(keyspace, 0)
     halves = keyspace.split.halves
-    if halves is None or halves.keys_left() or split_obstacle(keyspace):
-        return
-    if name_obstacle(keyspace, halves.layout):
+    if halves is None or halves.keys_left() or split_obstacle(keyspace, halves.layout):
         return
     halves.move_large_values()
     keyspace.split.halves = keyspace.touched = None

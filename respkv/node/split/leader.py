@@ -5,6 +5,7 @@ from typing import Final
 
 from respkv.cluster.topology import Topology
 from respkv.keyspace.halves import Halves
+from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
@@ -34,6 +35,7 @@ class SplitLeader:
         self._command = internal_command(b"RESPKV.SPLIT")
         self._wait = PrefetchWait(node.runtime)
         self._parent: Replica | None = None
+        self._is_automatic = False
         self._serial = 0  # of the batch with the last step
         self._copy_began_ms = 0  # 0 once the rest after that step has begun
         self._is_resting = False
@@ -46,7 +48,7 @@ class SplitLeader:
         child, before, self._parent = topology.partitions, self._parent, None
         is_wanted = child < topology.wanted_partitions
         parent = self._partitions.view.layout.parent_of(child) if is_wanted else -1
-        obstacle = ""
+        obstacle, self._is_automatic = "", topology.is_next_split_automatic
         for replica in self._partitions.replicas.values():
             split = replica.keyspace.split
             if not replica.serving:
@@ -80,7 +82,7 @@ class SplitLeader:
         halves = replica.keyspace.split.halves
         if replica.is_script_running() or replica.lost_state:
             return
-        if halves is None or halves.keys_left() or not _may_finish(replica):
+        if halves is None or halves.keys_left() or not self._may_finish(replica, halves):
             if replica.is_draining:
                 replica.draining_term = 0
                 self._node.call_soon(self._partitions.retry_held)
@@ -134,14 +136,16 @@ class SplitLeader:
             or storage.volume.fs.free_bytes(storage.volume.directory) < needed
         ):
             return "its leader lacks the disk space for a second copy"
-        return split_obstacle(replica.keyspace)
+        layout = Layout(topology.initial_partitions, topology.partitions + 1)
+        return split_obstacle(replica.keyspace, layout)
+
+    def _may_finish(self, replica: Replica, halves: Halves) -> bool:
+        if self._is_automatic and replica.keyspace.has_feed:  # turned on since the last tick
+            return False
+        return _has_plain_voters(replica) and not split_obstacle(replica.keyspace, halves.layout)
 
 
 def _has_plain_voters(replica: Replica) -> bool:
     configuration = replica.raft.configuration
     is_changing = configuration.learners or configuration.outgoing
     return replica.raft.configuration_is_committed and not is_changing
-
-
-def _may_finish(replica: Replica) -> bool:
-    return _has_plain_voters(replica) and not split_obstacle(replica.keyspace)
