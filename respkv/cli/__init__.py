@@ -44,6 +44,7 @@ _TABLE = {
   respkv cluster nodes                  list the nodes
   respkv cluster owner KEY              show a key's slot and leader
   respkv cluster grow                   convert a standalone server to replicated mode
+  respkv cluster shard [--dry-run]      convert replicated mode to cluster mode
   respkv cluster add NODE ...           add joining or drained nodes
   respkv cluster remove NODE ...        remove nodes permanently
   respkv cluster drain NODE ...         move all replicas off nodes

@@ -14,9 +14,7 @@ class Declined(Exception):
 
 def add_yes_option(parser: argparse.ArgumentParser) -> None:
     """Add --yes to a subcommand that may lower fault tolerance."""
-    parser.add_argument(
-        "--yes", "-y", action="store_true", help="do not ask before lowering fault tolerance"
-    )
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
 
 
 def confirm_change(target: Target, requests: list[list[str]], is_confirmed: bool) -> list[str]:
@@ -36,13 +34,18 @@ def confirm_change(target: Target, requests: list[list[str]], is_confirmed: bool
     except Refused:  # an older release, or a server that will refuse the change too
         return []
     warnings: list[str] = reply["warnings"]
+    confirm(warnings, is_confirmed)
+    return warnings
+
+
+def confirm(warnings: list[str], is_confirmed: bool) -> None:
+    """Print the warnings, if there are any, and ask at a terminal; raises `Declined`."""
     for warning in warnings:
         print(f"warning: {warning}", file=sys.stderr)
     if warnings and not is_confirmed and _has_terminal():
         print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):
             raise Declined("nothing was changed; --yes skips the question")
-    return warnings
 
 
 def _has_terminal() -> bool:

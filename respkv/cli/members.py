@@ -12,13 +12,14 @@ from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
-from respkv.cli.confirmation import add_yes_option, confirm_change
+from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
+from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
 SUBCOMMANDS = (
     "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",
-    "check",
+    "check", "shard",
 )  # fmt: skip
 _CONNECT_SECONDS = 30.0  # how long a node that was just added may take to connect
 _RETRY_SECONDS = 0.1
@@ -49,6 +50,10 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
     subcommands.add_parser(
         "grow", parents=[shared], help="convert a standalone server to replicated mode"
     )
+    shard = subcommands.add_parser(
+        "shard", parents=parents, help="convert replicated mode to cluster mode (irreversible)"
+    )
+    shard.add_argument("--dry-run", action="store_true", help="only report what would break")
     for name, purpose in (
         ("add", "add joining or drained nodes"),
         ("remove", "remove nodes permanently"),
@@ -88,6 +93,8 @@ def run_subcommand(
     subcommand = options.subcommand
     if subcommand == "grow":
         return _grow(target, show)
+    if subcommand == "shard":
+        return _shard(options, target, show)
     if subcommand == "check":
         return _check(target, show)
     if subcommand == "rebalance" and options.dry_run:
@@ -158,6 +165,22 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
             "as a node without a password. Restart it with --cluster-secret before you add nodes"
         )
     return {"join": join}
+
+
+def _shard(
+    options: argparse.Namespace, target: Target, show: Callable[[str], None]
+) -> dict[str, Any]:
+    report = plan_sharding(target, options.dry_run, show)
+    if options.dry_run:
+        return report
+    if not report["sharded"]:
+        confirm([*report["warnings"], IRREVERSIBLE], options.yes)
+    deadline = time.monotonic() + options.timeout
+    begin_sharding(target, deadline, show)
+    if not options.no_wait:
+        wait_for_moves(target, deadline, show)
+        show("done")
+    return {**report, "sharded": True}
 
 
 def _warn_of_shared_address(new_id: str, membership: dict[str, Any]) -> None:

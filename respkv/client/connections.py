@@ -20,6 +20,7 @@ from respkv.client.errors import (
     ExpiredError,
     as_result,
     hides_outcome,
+    needs_cluster_client,
     unknown_outcome,
 )
 from respkv.client.request import Request, Retries, current_request
@@ -96,9 +97,12 @@ class _Common(_Base):  # type: ignore[misc]
             return error
         if line.startswith("ONCEEXPIRED ") and request.note_expiry(line.split()[-1]):
             return ExpiredError(line)
-        if line.startswith(NO_LEADER) or (request.is_in_doubt and hides_outcome(line)):
+        is_sharded = not request.retries.is_cluster and needs_cluster_client(line)
+        if line.startswith(NO_LEADER) or (
+            request.is_in_doubt and (is_sharded or hides_outcome(line))
+        ):
             refusal = unknown_outcome(line)
-        elif line.startswith("READONLY "):  # a cluster client would reconnect, as after a failover
+        elif is_sharded or line.startswith("READONLY "):
             return error
         else:
             try:

@@ -56,6 +56,11 @@ def hides_outcome(line: str) -> bool:
     return line.startswith(_REFUSALS) and not _CLIENT_DENIED.search(line)
 
 
+def needs_cluster_client(line: str) -> bool:
+    """Return whether this is a refusal that a plain client gets after `respkv cluster shard`."""
+    return line.startswith(("MOVED ", "CROSSSLOT ")) or "has no key to select a partition" in line
+
+
 def unknown_outcome(line: str) -> Exception:
     """Return the exception for a refusal that counts as a lost connection."""
     return exceptions.ConnectionError(f"An earlier attempt may have run. The last one got: {line}")

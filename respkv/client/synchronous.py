@@ -35,7 +35,7 @@ def connect(
 
     Args:
         url: as for `redis.from_url`, but it may name several nodes: `redis://one:6379,two:6379`.
-        cluster: whether the nodes run in cluster mode. By default, one of them is asked.
+        cluster: whether to return a cluster client. By default, a node is asked for its mode.
         retry_seconds: how long a call is retried after its first failure.
         settings: passed to redis-py.
 

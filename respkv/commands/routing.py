@@ -1,13 +1,29 @@
 """Hash slot routing: the slot that all keys of a command must share."""
 
-from respkv.commands.table import CONNECTION, MOVABLE_KEYS, PUBSUB, Argv, Command, keys_of
+from respkv.commands.table import CONNECTION, MOVABLE_KEYS, PUBSUB, SCRIPT, Argv, Command, keys_of
 from respkv.errors import CrossSlot
+from respkv.keyspace.local import NodeEnvironment
 from respkv.keyspace.slots import slot_of
 
 
 def is_routed(command: Command) -> bool:
     """Return whether keys or shard channels decide where the command runs."""
     return not command.flags & CONNECTION or bool(command.flags & PUBSUB and command.specs)
+
+
+def count_cross_slot(node: NodeEnvironment, command: Command, argvs: list[Argv]) -> None:
+    """Count the calls whose keys are in several slots. Scripts are counted when they run."""
+    if not command.flags & SCRIPT:
+        for argv in argvs:
+            keys = keys_of(command, argv)
+            if len(keys) > 1 and spans_slots(keys):
+                node.count_cross_slot((command.inner or command).display_name)
+
+
+def spans_slots(keys: list[bytes]) -> bool:
+    """Return whether the keys are in several slots."""
+    first = slot_of(keys[0]) if keys else 0
+    return any(slot_of(key) != first for key in keys[1:])
 
 
 def slot_of_command(command: Command, argv: Argv) -> int:

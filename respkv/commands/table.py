@@ -108,6 +108,7 @@ class Command:
         self.keys: tuple[int, int, int] = (first, last, step)
         if movable:
             self.flags |= MOVABLE_KEYS
+        self.has_several_keys: bool = first != last or self.flags & MOVABLE_KEYS != 0
         self.group = group
         self.categories: tuple[str, ...] = categories
         self.tips = tips

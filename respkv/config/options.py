@@ -561,6 +561,15 @@ _OPTIONS: Final = (
         "in replicated mode, let followers serve reads locally; the results may be stale",
     ),
     Option(
+        "report-cluster",
+        "slots",
+        parsers.one_of("no", "slots", "nodes"),
+        True,
+        "which cluster clients replicated mode serves: those that use CLUSTER SLOTS or SHARDS, also "
+        "those that use CLUSTER NODES, or none",
+        is_shared=True,
+    ),
+    Option(
         "report-role",
         "actual",
         parsers.one_of("actual", "master"),

@@ -28,6 +28,8 @@ class NodeEnvironment:
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
         self.slots_per_partition: int = 0  # 0 except in cluster mode
         self.layout: Layout | None = None  # as far as the node knows; only in cluster mode
+        # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
+        self.cross_slot: list[dict[str, int]] = []
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
@@ -40,6 +42,11 @@ class NodeEnvironment:
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
         # Receives a script's ACL denial: the user, the kind of denial and the denied object.
         self.on_script_denied: Callable[[bytes, int, bytes], None] = _ignore
+
+    def count_cross_slot(self, name: str) -> None:
+        """Count a call for `respkv cluster shard --dry-run`."""
+        if self.cross_slot:
+            self.cross_slot[-1][name] = self.cross_slot[-1].get(name, 0) + 1
 
     def configure(self, option: Callable[[str], int]) -> None:
         """Reload the options from the configuration; `option` returns a directive's value."""

@@ -472,6 +472,8 @@ class Node:
         self.command_stats.reset()
         self.stats = NodeStats(self.stats.unknown_outcomes)
         self.scripts.evicted = 0
+        for hour in self.environment.cross_slot:
+            hour.clear()
         self.users.log.denials.clear()
         for replica in self.replicas():
             replica.keyspace.local.stats = KeyStats()

@@ -1,6 +1,7 @@
 """Checks a script's or function's flags against the node's state, then runs it for a client."""
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.routing import spans_slots
 from respkv.commands.table import Argv
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -40,10 +41,17 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
     )
     if refuses_growth and not flags & COMPATIBLE:
         raise CommandError(OUT_OF_MEMORY)
-    slot = None
+    slot, counted_as = None, ""
     if keyspace.node.in_cluster:
         if flags & NO_CLUSTER:
             raise CommandError(b"ERR Can not run script on cluster, 'no-cluster' flag is set.")
         slot = slot_of(argv[3]) if count else -1
+    elif keyspace.node.cross_slot:
+        counted_as = "fcall" if argv[0][:1] in b"Ff" else "eval"
+        if flags & NO_CLUSTER or (count > 1 and spans_slots(argv[3 : 3 + count])):
+            keyspace.node.count_cross_slot(counted_as)
+        else:
+            slot = slot_of(argv[3]) if count else -1
     caller = Caller(keyspace, read_only or flags & NO_WRITES != 0, refuses_growth, slot)
+    caller.counted_as = counted_as
     return engine().run(program, keyspace, count, argv, caller)

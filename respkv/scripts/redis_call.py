@@ -109,6 +109,7 @@ class Caller:
         self._keyspace = keyspace
         self._effects = keyspace.context.effects
         self._slot = slot
+        self.counted_as = ""  # replicated mode: a key outside `slot` is allowed, and counted once
         self._read_only = read_only
         self._refuses_growth = refuses_growth
         self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
@@ -246,10 +247,15 @@ class Caller:
             slot = slot_of_command(command, argv)
         except CrossSlot:
             slot = -1
+        if slot == self._slot and slot >= 0:
+            return
+        if self.counted_as:
+            self._keyspace.node.count_cross_slot(self.counted_as)
+            self._slot = None
+            return
         if slot < 0 and not command.keys[0] and not command.flags & MOVABLE_KEYS:
             raise CommandError(NOT_ALLOWED)  # it would see this partition only
-        if slot != self._slot or slot < 0:
-            raise CommandError(NOT_LOCAL)
+        raise CommandError(NOT_LOCAL)
 
 
 def _ping(_: Keyspace, argv: Argv) -> Reply:

@@ -35,7 +35,7 @@ def test_clients_see_a_standalone_server(server: SimulatedReplicatedCluster) -> 
         assert client.info("server")["redis_mode"] == "standalone"
         assert client.info("cluster")["cluster_enabled"] == 0
         with pytest.raises(redis.ResponseError, match="cluster support disabled"):
-            client.execute_command("CLUSTER", "SLOTS")
+            client.execute_command("CLUSTER", "NODES")
     roles = [client.execute_command("ROLE")[0] for client in server.clients]
     assert sorted(roles) == [b"master", b"slave", b"slave"]
 

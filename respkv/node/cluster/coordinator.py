@@ -542,6 +542,7 @@ class ClusterCoordinator:
         if self._broadcaster is not None:
             self._broadcaster.tick()
             self._failover.tick()
+            self.sharding.counts.tick()
             check_min_replicas(self.node)
             if not self.topology.on_every_node:
                 self._enter_cluster_mode()

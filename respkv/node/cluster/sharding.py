@@ -1,14 +1,18 @@
 """`respkv cluster shard`: the leader's part; see "From replicated mode" in cluster/DESIGN.md."""
 
-from typing import Final
+import json
+from typing import Any, Final
 
-from respkv.cluster.topology import refusal
+from respkv.cluster.fault_tolerance import tolerance_warnings
+from respkv.cluster.topology import Topology, refusal
 from respkv.errors import CommandError
+from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.node.clients.session import Session
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
+from respkv.node.replicated.cross_slot import CrossSlotCounts
 from respkv.replica.core.base import internal_command
 from respkv.semantics import SPLIT_SEMANTICS
 from respkv.wire.reply import OK
@@ -28,6 +32,7 @@ class Sharding:
     """Passes the request to the leader, which logs the one entry that decides it."""
 
     def __init__(self, node: Node, partitions: Partitions) -> None:
+        self.counts = CrossSlotCounts(node, partitions)
         self._node = node
         self._partitions = partitions
         self._view = partitions.view
@@ -51,6 +56,35 @@ class Sharding:
                 TIMEOUT_MS / 1000 + 1,
             )
 
+    def check(self, topology: Topology, answered: Answered) -> None:
+        """Answer with the JSON report of `--dry-run`: the outcome, and what would break."""
+        node, after = self._node, Topology.decode(topology.encode())
+        if after.on_every_node:
+            after.shard(node.config["cluster-replication-factor"])
+            after.rebalance()
+
+        def report(counts: dict[str, Any], has_quorum: bool) -> None:
+            fields = {
+                "sharded": not topology.on_every_node,
+                "partitions": after.wanted_partitions,
+                "replication_factor": after.replication_factor,
+                "warnings": tolerance_warnings(topology, after, []),
+                "obstacle": "",
+                "has_feed": any([each.keyspace.has_feed for each in node.replicas()]),
+                "databases": {},
+            }
+            if not node.in_cluster_mode:
+                fields["obstacle"] = self.obstacle() if has_quorum else NO_QUORUM
+                fields["databases"] = self._other_databases()
+            answered(json.dumps(fields | counts).encode())
+
+        # The read brings a follower's keyspace up to date.
+        node.confirm_users(lambda read: self.counts.collect(lambda counts: report(counts, read)))
+
+    def _other_databases(self) -> dict[str, int]:
+        databases = enumerate(self._node.replica.keyspace.databases)
+        return {str(db): each.size() for db, each in databases if db and each.size()}
+
     def obstacle(self) -> str:
         """Return why this node in replicated mode would refuse the request; empty if it would not."""
         keyspace = self._node.replica.keyspace
@@ -58,12 +92,12 @@ class Sharding:
             return obstacle
         if keyspace.imports.is_open() or keyspace.restore.is_open():
             return f"{split_obstacle(keyspace)}: complete it first"
-        if used := [str(db) for db, each in enumerate(keyspace.databases) if db and each.size()]:
+        if used := self._other_databases():
             return (
                 f"a cluster has only database 0, but there are keys in database {', '.join(used)}: "
                 "move them with MOVE, or delete them with FLUSHDB"
             )
-        return ""
+        return split_obstacle(keyspace, Layout(1))
 
     def _deployment_obstacle(self) -> str:
         view, config, voters = self._view, self._node.config, self._node.replica.raft.voters
@@ -72,7 +106,10 @@ class Sharding:
         up = {view.own_number, *view.reachable_peers()}
         if not view.live_leader(0) or 2 * len(up.intersection(voters)) <= len(voters):
             return NO_QUORUM
-        others = min(config["cluster-replication-factor"], len(voters)) // 2
+        replicas = min(config["cluster-replication-factor"], len(voters))
+        if 2 * len(set(voters) - up) >= replicas:
+            return f"partitions with {replicas} replicas could lack a quorum: start the nodes that are down"
+        others = replicas // 2
         if config["min-replicas-max-lag"] and config["min-replicas-to-write"] > others:
             return f"partitions would have too few replicas: set min-replicas-to-write to {others}"
         return ""

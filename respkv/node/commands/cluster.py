@@ -25,7 +25,7 @@ from respkv.node.commands import cluster_replies as replies
 from respkv.node.frontend.connection import Connection
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.stats.slot_stats import count_keys_in_slot, keys_in_slot, slot_stats
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.reply import OK, Reply, SteppedReply, Verbatim
 from respkv.wire.run import Argv
@@ -47,6 +47,20 @@ def cluster_of(session: Connection) -> ClusterService:
     return cluster
 
 
+def _reported_cluster(session: Connection) -> ClusterService:
+    """Like `cluster_of`, for what cluster clients need: replicated mode shows itself as one shard."""
+    node = session.node
+    is_reported = (
+        node.config["report-cluster"] != "no" and node.semantics_in_use() >= SPLIT_SEMANTICS
+    )
+    return node.cluster if node.cluster is not None and is_reported else cluster_of(session)
+
+
+def _only_master(session: Connection, cluster: ClusterService) -> int:
+    """Return the leader in replicated mode, and 0 in cluster mode."""
+    return 0 if session.node.in_cluster_mode else cluster.view.shown[0]
+
+
 container("CLUSTER", flags=CONNECTION, group="cluster")
 
 
@@ -55,7 +69,7 @@ container("CLUSTER", flags=CONNECTION, group="cluster")
 
 def _map_for(session: Connection) -> ClusterService:
     """Return the cluster service, and record that the client is fetching the slot map."""
-    cluster = cluster_of(session)
+    cluster = _reported_cluster(session)
     router = session.node.router
     if isinstance(router, ClusterRouter) and isinstance(session, Connection):  # not a script
         router.record_slot_map(session)
@@ -65,27 +79,39 @@ def _map_for(session: Connection) -> ClusterService:
 @command(name="CLUSTER|SLOTS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_slots(session: Connection, argv: Argv) -> Reply:
     """Return each slot range and its master."""
-    view = _map_for(session).view
+    cluster = _map_for(session)
     followers: bool = session.node.config["cluster-announce-replicas"]
-    return replies.slots_reply(view, session.endpoint, _preferred(session), followers)
+    return replies.slots_reply(
+        cluster.view,
+        session.endpoint,
+        _preferred(session),
+        followers,
+        _only_master(session, cluster),
+    )
 
 
 @command(name="CLUSTER|SHARDS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_shards(session: Connection, argv: Argv) -> Reply:
     """Return one shard per node, with the slot ranges that the node leads."""
-    return replies.shards_reply(_map_for(session), session.endpoint, _preferred(session))
+    cluster = _map_for(session)
+    master = _only_master(session, cluster)
+    return replies.shards_reply(cluster, session.endpoint, _preferred(session), master)
 
 
 @command(name="CLUSTER|NODES", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_nodes(session: Connection, argv: Argv) -> Reply:
     """Describe each node in one line."""
-    return Verbatim(replies.nodes_text(_map_for(session), session.endpoint).encode())
+    if session.node.config["report-cluster"] != "nodes":
+        cluster_of(session)  # some plain clients, and the tools of 0.3.0, tell the mode by this
+    cluster = _map_for(session)
+    text = replies.nodes_text(cluster, session.endpoint, _only_master(session, cluster))
+    return Verbatim(text.encode())
 
 
 @command(name="CLUSTER|INFO", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_info(session: Connection, argv: Argv) -> Reply:
     """Report whether every slot has a leader, and the cluster's counters."""
-    return Verbatim(replies.info_text(cluster_of(session)).encode())
+    return Verbatim(replies.info_text(_reported_cluster(session)).encode())
 
 
 @command(name="CLUSTER|LINKS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
@@ -98,7 +124,7 @@ def cluster_links(session: Connection, argv: Argv) -> Reply:
 @command(name="CLUSTER|MYID", arity=2, flags=_QUERY, group="cluster")
 def cluster_myid(session: Connection, argv: Argv) -> Reply:
     """Return this node's permanent id: 40 hexadecimal digits."""
-    return cluster_of(session).view.own.node_id.encode()
+    return _reported_cluster(session).view.own.node_id.encode()
 
 
 @command(name="CLUSTER|MYSHARDID", arity=2, flags=_QUERY | LOADING, group="cluster", tips=VARIES,
@@ -141,7 +167,7 @@ def _preferred(session: Connection) -> str:
 @command(name="CLUSTER|KEYSLOT", arity=3, flags=_QUERY, group="cluster")
 def cluster_keyslot(session: Connection, argv: Argv) -> Reply:
     """Return the slot of a key, honoring its hash tag."""
-    cluster_of(session)
+    _reported_cluster(session)
     return slot_of(argv[2])
 
 

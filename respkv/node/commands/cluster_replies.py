@@ -4,16 +4,23 @@ Each node is shown once, as a master of the ranges that it leads and without rep
 leads some partitions and follows others, and clients keep only one role per address. CLUSTER SLOTS
 also names nodes that should lead nothing, as replicas, so that clients know them when a leader is
 lost. With cluster-announce-replicas it names all followers, for clients that can read there.
+
+In replicated mode `master` is the leader, and all other nodes are its replicas: each has all keys.
 """
 
 from respkv.cluster.redirect import ClientEndpoint, address_of, endpoint_of
 from respkv.cluster.view import ClusterView, NodeInfo
+from respkv.keyspace.slots import SLOTS
 from respkv.node.cluster_service import ClusterService, Link
 from respkv.wire.reply import Reply
 
 
 def slots_reply(
-    view: ClusterView, client_endpoint: ClientEndpoint, preferred: str, followers: bool = False
+    view: ClusterView,
+    client_endpoint: ClientEndpoint,
+    preferred: str,
+    followers: bool = False,
+    master: int = 0,
 ) -> Reply:
     """Return the CLUSTER SLOTS reply: for each range, its first and last slot and its master.
 
@@ -23,6 +30,8 @@ def slots_reply(
     rows = {
         number: _slots_node(node, client_endpoint, preferred) for number, node in view.nodes.items()
     }
+    if master in rows:
+        return [[0, SLOTS - 1, rows.pop(master), *[rows[at] for at in rows if view.nodes[at].up]]]
     return [
         [first, last, *[rows[number] for number in numbers]]
         for first, last, numbers in view.shown_ranges(followers)
@@ -41,8 +50,16 @@ def _slots_node(node: NodeInfo, client_endpoint: ClientEndpoint, preferred: str)
     return [name, address.port, node.node_id.encode(), metadata]
 
 
-def shards_reply(cluster: ClusterService, client_endpoint: ClientEndpoint, preferred: str) -> Reply:
+def shards_reply(
+    cluster: ClusterService, client_endpoint: ClientEndpoint, preferred: str, master: int = 0
+) -> Reply:
     """Return the CLUSTER SHARDS reply: one shard per node, with that node as its only member."""
+    if master in cluster.view.nodes:
+        numbers = sorted(cluster.view.nodes, key=lambda number: number != master)
+        nodes = [_shards_node(cluster, number, client_endpoint, preferred) for number in numbers]
+        for follower in nodes[1:]:
+            follower[b"role"] = b"replica"
+        return [{b"slots": [0, SLOTS - 1], b"nodes": nodes}]
     return [
         {
             b"slots": [slot for slots in cluster.view.ranges_of(number) for slot in slots],
@@ -74,23 +91,28 @@ def _shards_node(
     return fields
 
 
-def nodes_text(cluster: ClusterService, client_endpoint: ClientEndpoint) -> str:
+def nodes_text(cluster: ClusterService, client_endpoint: ClientEndpoint, master: int = 0) -> str:
     """Return the CLUSTER NODES reply: one line per node."""
     numbers = sorted(cluster.view.nodes)
-    return "".join([_node_line(cluster, number, client_endpoint) + "\n" for number in numbers])
+    return "".join(
+        [_node_line(cluster, number, client_endpoint, master) + "\n" for number in numbers]
+    )
 
 
-def _node_line(cluster: ClusterService, number: int, client_endpoint: ClientEndpoint) -> str:
+def _node_line(
+    cluster: ClusterService, number: int, client_endpoint: ClientEndpoint, master: int
+) -> str:
     view = cluster.view
     node = view.nodes[number]
     address = address_of(node, client_endpoint)
-    flags = "myself,master" if number == view.own_number else "master"
+    follows = master in view.nodes and master != number
+    flags = ("myself," if number == view.own_number else "") + ("slave" if follows else "master")
     words = [
         node.node_id,
         f"{address.host}:{address.port}@{node.bus_port}"
         + (f",{address.hostname}" if address.hostname else ""),
         flags if node.up else flags + ",fail",
-        "-",  # master id, for replicas
+        view.nodes[master].node_id if follows else "-",
         "0",  # ping-sent
         str(cluster.last_received_ms(number)),
         str(view.epoch_of(number)),

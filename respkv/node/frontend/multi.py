@@ -5,6 +5,7 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.generic.sort import is_logged
+from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import (
     ALLOW_BUSY,
     CONNECTION,
@@ -19,12 +20,15 @@ from respkv.commands.table import (
     Command,
     Handler,
     lookup,
+    resolve_logged,
 )
-from respkv.errors import CommandError
+from respkv.errors import CommandError, CrossSlot
 from respkv.keyspace.keyspace import Watched
+from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
+from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.apply.client_handlers import Publication
@@ -193,6 +197,11 @@ class Multi:
             self._refuse_queued(session, transaction)
         if router.holds_exec(session, transaction, argv):
             return
+        if self._node.environment.cross_slot:
+            if session.barriers:  # its WATCH may be in flight
+                session.hold(partial(self._count_if_cross_slot, transaction))
+            else:
+                self._count_if_cross_slot(transaction)
         if len(argv) > 1:
             self._add_ticket(session, transaction, argv)
             argv = [b"EXEC"]
@@ -208,6 +217,10 @@ class Multi:
         if self._selects or is_awaited:
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))
+
+    def _count_if_cross_slot(self, transaction: Transaction) -> None:
+        if not fits_one_slot(transaction, transaction.watches):
+            self._node.environment.count_cross_slot("multi")
 
     def _add_ticket(self, session: Session, transaction: Transaction, argv: Argv) -> None:
         """Make the transaction run at most once; with DISCARD, not at all unless it has run."""
@@ -267,6 +280,24 @@ class Multi:
 
     def _encode_again(self, transaction: Transaction) -> None:
         self._raws = [encode_command(argv) for _, argv, local in transaction.commands if not local]
+
+
+def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
+    """Return whether a transaction of replicated mode would do the same in cluster mode."""
+    slots = {slot_of(watched[1]) for watched in watches if watched != ALWAYS_CHANGED}
+    for _, argv, _ in transaction.commands:
+        command = resolve_logged(argv)
+        try:
+            slot = slot_of_command(command, argv) if is_routed(command) else -1
+        except CrossSlot:
+            return False
+        if slot >= 0:
+            slots.add(slot)
+        elif command.name in FAN_OUT_COMMANDS or (command.name == b"SELECT" and argv[1] != b"0"):
+            return False
+        if len(slots) > 1:
+            return False
+    return True
 
 
 def runs_alone(command: Command) -> bool:

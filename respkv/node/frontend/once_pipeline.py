@@ -8,6 +8,7 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.generic.once import REPLY_COMMAND
+from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
     ADMIN,
     BLOCKING,
@@ -61,6 +62,8 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
         argvs = runs[position][0]
         transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
         node.command_stats.call(command.display_name, len(argvs))
+        if command.has_several_keys and node.environment.cross_slot:
+            count_cross_slot(node.environment, command, argvs)
         for argv in argvs:
             transaction.commands.append((command.handler, argv, False))
     if node.monitors:

@@ -1,13 +1,9 @@
 """Moves a node from replicated mode to cluster mode: its options, and its connected clients."""
 
-from respkv.commands.routing import is_routed, slot_of_command
-from respkv.commands.table import resolve_logged
-from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.multi import fits_one_slot
 from respkv.node.node import Node
-from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
-from respkv.wire.run import Argv
 
 
 def configure_cluster_mode(node: Node) -> None:
@@ -15,6 +11,7 @@ def configure_cluster_mode(node: Node) -> None:
     node.config.set("cluster-enabled", "yes", "the cluster")
     node.config.set("databases", "1", "cluster mode")
     node.environment.configure(node.config.__getitem__)
+    node.environment.cross_slot = []
 
 
 def route_clients(node: Node, router: ClusterRouter) -> None:
@@ -29,19 +26,5 @@ def route_clients(node: Node, router: ClusterRouter) -> None:
         if each.id in node.clients:
             router.adopt(each, each.multi.watches)
         if each.transaction is not None:
-            queued = [argv for _, argv, _ in each.transaction.commands]
-            each.multi.is_broken |= not all(map(may_be_queued, queued))
+            each.multi.is_broken |= not fits_one_slot(each.transaction, each.multi.watches)
     node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
-
-
-def may_be_queued(argv: Argv) -> bool:
-    """Return whether a command inside MULTI would do the same in cluster mode."""
-    command = resolve_logged(argv)
-    if command.name == b"SELECT":
-        return argv[1] == b"0"
-    try:
-        if is_routed(command):
-            slot_of_command(command, argv)
-    except CommandError:
-        return False
-    return command.name not in FAN_OUT_COMMANDS

@@ -4,6 +4,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.consensus.raft import Raft
@@ -73,6 +74,8 @@ class ReadPath(ReplicaBase):
 
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         """Answer a run of a read-only command: linearizable, and after the client's writes."""
+        if self.forwards_writes and command.has_several_keys:
+            count_cross_slot(self.keyspace.node, command, argvs)
         handler = command.handler
         if (
             not self._reads_without_quorum

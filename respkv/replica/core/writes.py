@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.commands.common.blocking import is_blocking, unblock_reply
 from respkv.commands.cost import estimate_elements
+from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
     BLOCKING,
     EXPANDS,
@@ -106,6 +107,8 @@ class WritePath(ReadPath):
         if len(batch.items) == 1:
             batch.since = self.keyspace.node.command_stats.clock()
             self.log_writer.touch(self)
+        if self.forwards_writes and command.has_several_keys:
+            count_cross_slot(self.keyspace.node, command, argvs)
         if may_block:
             self._blocked.record_submitted(self, client, argvs, raw, 0)
 

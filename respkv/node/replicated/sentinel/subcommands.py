@@ -80,6 +80,7 @@ def answer_sentinel(
     name = subcommand_of(argv)
     if name in _UNSUPPORTED:
         raise CommandError(_NOT_CONFIGURABLE % name)
+    node.environment.count_cross_slot("sentinel")
     group = MonitoredGroup(node, endpoint)
     master = group.master
     if name == b"GET-MASTER-ADDR-BY-NAME":

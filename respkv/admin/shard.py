@@ -1,0 +1,87 @@
+"""`respkv cluster shard`: turns a replicated deployment into a cluster."""
+
+from collections.abc import Callable
+from typing import Any
+
+from respkv.admin.formatting import plural
+from respkv.admin.members import submit_change
+from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
+from respkv.remote.client import Refused
+from respkv.remote.target import Target
+
+IRREVERSIBLE = "every application will need a Redis Cluster client, and this cannot be undone"
+
+
+def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None]) -> dict[str, Any]:
+    """Return what the conversion would give, and what would break.
+
+    Raises:
+        Refused, Unreachable: the query failed, or this is no dry run and it would be refused.
+    """
+    report = _check(target)
+    report["ok"] = not report["obstacle"]
+    if report["sharded"]:
+        show("the nodes are already in cluster mode")
+        return report
+    if not (report["ok"] or is_dry_run):
+        raise Refused(report["obstacle"])
+    report["warnings"] += _breakage(report)
+    show(
+        f"the cluster will have {report['partitions']} partitions, with replication factor "
+        f"{report['replication_factor']}"
+    )
+    if is_dry_run:
+        _show_findings(report, show)
+    return report
+
+
+def begin_sharding(target: Target, deadline: float, show: Callable[[str], None]) -> None:
+    """Change the mode, and wait until the splits are planned; raises like `submit_change`."""
+    submit_change(target, deadline, "SHARD", show=show)
+    while not _check(target)["sharded"]:
+        sleep_before_retry(deadline, "the splits have not begun; they will in the background")
+
+
+def _check(target: Target) -> dict[str, Any]:
+    try:
+        target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
+        return target.call_json("RESPKV.MEMBERS", "SHARD", "CHECK")
+    except Refused as refusal:
+        if "unknown" not in str(refusal):
+            raise
+        raise Refused(
+            "that node runs an older release: upgrade all nodes, and run respkv cluster upgrade"
+        ) from None
+
+
+def _breakage(report: dict[str, Any]) -> list[str]:
+    found = []
+    if counts := report["cross_slot"]:
+        listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in counts.items())
+        found.append(
+            f"commands across slots will fail. In the last 24 hours: {listed}. Give keys that are "
+            "used together one hash tag, and pass a script its keys in KEYS"
+        )
+    if count := report["clients_in_other_databases"]:
+        found.append(f"{plural(count, 'connection')} to a database other than 0 will be closed")
+    if count := report["sentinel_requests"]:
+        found.append(f"Sentinel clients will fail: {plural(count, 'request')} in the last 24 hours")
+    if report["has_feed"]:
+        found.append(
+            "readers of __feed__ will get an error: see docs/change-feed.md for the new streams"
+        )
+    if count := report["nodes_not_counted"]:
+        found.append(f"the commands of {plural(count, 'node')} that did not answer are not counted")
+    return found
+
+
+def _show_findings(report: dict[str, Any], show: Callable[[str], None]) -> None:
+    for db, keys in report["databases"].items():
+        show(f"database {db} has {plural(keys, 'key')}")
+    for warning in report["warnings"]:
+        show(f"warning: {warning}")
+    if report["obstacle"]:
+        show(f"it would be refused: {report['obstacle']}")
+    elif not report["warnings"]:
+        show("nothing was found that would break")
+    show(f"nothing was changed. Without --dry-run, {IRREVERSIBLE}")
