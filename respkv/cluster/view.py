@@ -13,6 +13,7 @@ from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
+CHILD_FIRST_TERM: Final = 2  # of its first election; the inherited state has term 1
 
 
 class NodeInfo:
@@ -100,6 +101,7 @@ class ClusterView:
         self.preferred: list[int] = [0] * partitions  # the preferred leader of each partition
         # False once this node has given up its leadership on request, until it leads again.
         self.reclaims_leadership = True
+        self.new_children: set[int] = set()  # split off, and with no leader of their own yet
         self.layout = Layout(partitions)
         self.partition_of_slot = self.layout.partition_of_slot()
         self._ranges: list[tuple[int, int, int]] | None = None
@@ -120,6 +122,8 @@ class ClusterView:
         self.terms[partition] = term
         if leader:
             self.shown[partition] = leader
+        if leader or term > CHILD_FIRST_TERM:
+            self.new_children.discard(partition)
         self._ranges = None
         return True
 
@@ -132,6 +136,8 @@ class ClusterView:
                 column.append(column[parent])
             self.voters.append(self.voters[parent])
             self.terms.append(0)
+            if self.terms[parent]:  # otherwise this node is starting, and the split may be old
+                self.new_children.add(child)
         self.partitions = partitions
         self.partition_of_slot[:] = self.layout.partition_of_slot()
         self._ranges = None
@@ -167,6 +173,11 @@ class ClusterView:
         leader = self.leaders[partition]
         node = self.nodes.get(leader)
         return leader if node is not None and node.up else 0
+
+    def presumed_leader(self, partition: int) -> int:
+        """Return a partition's leader; for a child in its first election, that of its parent."""
+        is_new = partition in self.new_children
+        return self.leaders[self.layout.parent_of(partition) if is_new else partition]
 
     def ranges(self) -> list[tuple[int, int, int]]:
         """Return (first slot, last slot, leader) of all slots whose leader is or was known.
@@ -294,17 +305,18 @@ class ClusterView:
 
     def slots_down(self) -> int:
         """Return how many reported slots have no live leader at the moment."""
+        up = {number for number, node in self.nodes.items() if node.up}
         return sum(
             [
                 len(self.layout.slots[partition])
                 for partition, shown in enumerate(self.shown)
-                if shown in self.nodes and not self.live_leader(partition)
+                if shown in self.nodes and self.presumed_leader(partition) not in up
             ]
         )
 
     def is_ok(self) -> bool:
         """Return whether every slot has a known leader; a merely reported one does not count."""
-        return all(leader in self.nodes for leader in self.leaders)
+        return all(self.presumed_leader(each) in self.nodes for each in range(self.partitions))
 
     def leading_nodes(self) -> int:
         """Return how many nodes lead slots (Redis: the size of the cluster)."""

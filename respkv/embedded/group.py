@@ -24,9 +24,19 @@ class Error(Exception):
     """An embedded server or cluster operation failed; the message gives the cause."""
 
 
+def _row(view: dict[str, Any], partition: int) -> dict[str, Any]:
+    """Return what a node knows of a partition; it may have missed the split that created it."""
+    rows: list[dict[str, Any]] = view["partitions"]
+    return rows[partition] if partition < len(rows) else {"leader": None, "voters": []}
+
+
+def _partitions(views: Views) -> range:
+    return range(max([len(view["partitions"]) for view in views.values()], default=1))
+
+
 def _majority(child: Child, partition: int, views: Views) -> list[Child]:
     """Return the voters that `child` can reach, itself included; empty if not a majority."""
-    voters = views[child]["partitions"][partition]["voters"]
+    voters = _row(views[child], partition)["voters"]
     reached = [other for other in views if other.port in voters and other.port not in child.cut]
     return reached if child in reached and 2 * len(reached) > len(voters) else []
 
@@ -36,7 +46,7 @@ def leader(partition: int, views: Views) -> Child | None:
     for child, view in views.items():
         voters = _majority(child, partition, views)
         reached = [views[other] for other in views if other.port not in child.cut]
-        is_known = all(seen["partitions"][partition]["leader"] == child.port for seen in reached)
+        is_known = all(_row(seen, partition)["leader"] == child.port for seen in reached)
         will_transfer = child.disk_is_full and not all(voter.disk_is_full for voter in voters)
         if partition in view["serving"] and voters and is_known and not will_transfer:
             return child
@@ -162,7 +172,7 @@ class Group:
             return all(
                 leader(partition, views) or not _majority(child, partition, views)
                 for child in views
-                for partition in range(self._partitions)
+                for partition in _partitions(views)
             )
 
         self.wait(are_led, "new leaders")
@@ -174,7 +184,7 @@ class Group:
         """
 
         def is_healthy(views: Views) -> bool:
-            leaders = [leader(partition, views) for partition in range(self._partitions)]
+            leaders = [leader(partition, views) for partition in _partitions(views)]
             if not all(child.is_fault_free for child in self.children):
                 return all(leaders)
             ports = [each and each.port for each in leaders]

@@ -14,7 +14,7 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
-from respkv.cluster.view import first_slot
+from respkv.cluster.scan_cursor import EXTENDED, decode_cursor
 from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged
 from respkv.errors import CommandError
 from respkv.http.backend.connection import (
@@ -37,7 +37,7 @@ from respkv.http.problems import (
     unknown_outcome,
 )
 from respkv.keyspace.positions.requests import unwrapped
-from respkv.keyspace.slots import slot_of
+from respkv.keyspace.slots import Layout, slot_of
 from respkv.remote.refusals import (
     is_node_state,
 )
@@ -97,7 +97,7 @@ class Nodes:
         `Problem` the rest is not sent: it could overtake a write whose outcome is unknown.
         """
         replies: list[Any] = []
-        await self.partitions()
+        await self.layout()
         for group in self._groups([_words(argv) for argv in commands]):
             replies += await self._send(group)
             if isinstance(replies[-1], Problem):
@@ -113,26 +113,25 @@ class Nodes:
         replies = checked((await self._send(commands, is_atomic=True))[0])
         return [as_reply(reply) for reply in replies]
 
-    async def scan(self, partition: int, position: int, *options: Word) -> tuple[int, list[bytes]]:
-        """Scan one partition; return the next position (0 at the end) and the keys found.
-
-        `position` is 0 for the first call. Any replica of the partition can serve the scan; see
-        `FanOut` for the cursor format.
-        """
-        partitions = await self.partitions()
+    async def scan(self, cursor: int, *options: Word) -> tuple[int, list[bytes]]:
+        """Run one call of a SCAN over all partitions; return the next cursor and the keys found."""
+        initial = (await self.layout()).initial
+        if not self.topology.is_cluster:
+            following, keys = await self.call("SCAN", cursor, *options)
+            return int(following), keys
         # A non-zero position keeps the node from skipping ahead to another partition.
-        cursor = (position or _FROM_THE_START) * partitions + partition
-        argv = _words(("SCAN", cursor, *options))
-        (reply,) = await (
-            self.call_all(argv, first_slot(partition, partitions))
-            if self.topology.is_cluster
-            else self._send([argv])
-        )
-        next_cursor, keys = checked(reply)
-        return int(next_cursor) // partitions, keys
+        sent = cursor if cursor >= initial else _FROM_THE_START * initial + cursor
+        slot = decode_cursor(sent, initial).slots.start
+        (reply,) = await self.call_all(_words(("SCAN", sent, *options)), slot)
+        following, keys = checked(reply)
+        if int(following) < initial and sent < EXTENDED:  # it names the node's own next partition
+            return (sent + 1) % initial, keys
+        return int(following), keys
 
-    async def partitions(self) -> int:
-        """Return the number of partitions; raises as `call` does."""
+    async def layout(self) -> Layout:
+        """Return the partitions, as of about a second ago; raises as `call` does."""
+        if self.topology.partitions and time.monotonic() >= self.topology.refresh_due:
+            await self.topology.refresh(self.pool)
         deadline = time.monotonic() + RETRY_SECONDS
         while not self.topology.partitions:
             reason = "The node is still loading its data, or waits for other nodes"
@@ -142,11 +141,11 @@ class Nodes:
                 reason = "No node is reachable"
             if not self.topology.partitions:
                 await _pause(deadline, unavailable(reason))
-        return self.topology.partitions
+        return self.topology.layout
 
     async def is_cluster_mode(self) -> bool:
         """Return whether the nodes run in cluster mode."""
-        await self.partitions()
+        await self.layout()
         return self.topology.is_cluster
 
     async def call_all(self, argv: Argv, slot: int | None = None) -> list[Any]:
@@ -255,6 +254,10 @@ class Nodes:
                     if not may_resend(last, _may_write(commands if is_atomic else [argv])):
                         break
                     done -= 1
+                for at in _moved_by_split(commands, replies[:done]):
+                    (replies[at],) = await self._deliver([commands[at]], [sent[at]], False, False)
+                    if isinstance(replies[at], Problem):
+                        return answered + replies[:done] + [not_sent()] * (len(replies) - done)
                 answered += replies[:done]
                 if done == len(replies):
                     return answered
@@ -318,6 +321,26 @@ def _slot_of(commands: list[Argv]) -> int | None:
         except CommandError:  # the node will report it
             pass
     return None
+
+
+def _moved_by_split(commands: list[Argv], replies: list[Any]) -> list[int]:
+    """Return the positions of redirected commands that no command on their slot has overtaken.
+
+    They were sent with the others because they were in one partition, which has split since.
+    """
+    if not any([isinstance(reply, ResponseError) for reply in replies[:-1]]):
+        return []
+    found: list[int] = []
+    served = set()
+    for at, reply in reversed(list(enumerate(replies))):
+        slot = _slot_of([commands[at]])
+        is_moved = isinstance(reply, ResponseError) and str(reply).startswith("MOVED ")
+        is_script = unwrapped(commands[at])[0].upper() in _EMPTY_SCRIPTS  # may return any text
+        if is_moved and not is_script and slot not in served:
+            found.append(at)
+        else:
+            served.add(slot)
+    return found[::-1]
 
 
 def _may_write(commands: list[Argv]) -> bool:

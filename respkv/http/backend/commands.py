@@ -149,14 +149,9 @@ async def _scan_with_types(nodes: Nodes, words: Argv) -> Any:
 
 
 async def _scan(nodes: Nodes, words: Argv) -> Any:
-    """Scan partition by partition; the cursor is position * partitions + partition."""
+    """Scan the keys of all nodes."""
     has_cursor = len(words) > 1 and re.fullmatch(rb"[0-9]{1,19}", words[1])
     if not has_cursor or not await nodes.is_cluster_mode():
         return await nodes.call(*words)
-    partitions = await nodes.partitions()
-    position, partition = divmod(int(words[1]), partitions)
-    next_position, keys = await nodes.scan(partition, position, *words[2:])
-    following = (
-        next_position * partitions + partition if next_position else (partition + 1) % partitions
-    )
+    following, keys = await nodes.scan(int(words[1]), *words[2:])
     return [b"%d" % following, keys]

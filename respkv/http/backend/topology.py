@@ -9,7 +9,7 @@ from redis.exceptions import ResponseError
 
 from respkv.http.backend.connection import Pool
 from respkv.http.backend.monitor import Monitor
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import Layout
 from respkv.remote.slot_map import Address, SlotMap, parse_members, parse_moved, parse_slots
 
 CHECK_SECONDS: Final = 1.0  # interval between checks for unreachable nodes
@@ -27,7 +27,9 @@ class Topology:
         self.monitor = monitor
         self.own_node: Address = (monitor.host, monitor.port)
         self.default_node = self.own_node  # receives commands without keys
-        self.partitions = 0  # 0 until the node has reported it; then it is fixed
+        self.partitions = 0  # 0 until the node has reported it
+        self.layout = Layout(1)
+        self._partition_of_slot = self.layout.partition_of_slot()
         self.is_cluster = False
         self.refresh_due = 0.0  # by the monotonic clock
         self.reload_due = 0.0  # until then, the map is exact enough for a command without MOVED
@@ -42,13 +44,13 @@ class Topology:
         return self._slots.leaders[slot]
 
     def partition_of(self, slot: int) -> int:
-        """Return the partition that has a slot; the inverse of `first_slot`."""
-        return ((slot + 1) * self.partitions - 1) // SLOTS
+        """Return the partition that has a slot."""
+        return self._partition_of_slot[slot]
 
     def follow(self, moved: str, sender: Address) -> int:
         """Record the leader that a MOVED reply names, and return the slot."""
         slot, leader = parse_moved(moved, sender[0])
-        if not self._routes_by_slot:  # the node has been restarted in cluster mode
+        if not self._routes_by_slot:  # the node has changed to cluster mode
             self._slots, self._routes_by_slot = SlotMap(sender), True
             self.partitions, self.refresh_due = 0, 0.0
         self._slots.assign(slot, slot, leader)
@@ -65,7 +67,7 @@ class Topology:
         self._slots.reassign([address], other)
 
     async def refresh(self, pool: Pool) -> None:
-        """Discover the mode on the first call. Later calls look for unreachable nodes.
+        """Discover the mode on the first call. Later calls look for splits and unreachable nodes.
 
         Raises:
             OSError, ResponseError: the mode is still unknown.
@@ -74,6 +76,10 @@ class Topology:
             await self._discover(pool)
             return
         self.refresh_due = time.monotonic() + CHECK_SECONDS
+        with contextlib.suppress(OSError, ResponseError):
+            async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
+                if self.default_node == self.own_node:  # otherwise it has failed
+                    await self._discover(pool)
         if self.is_cluster:
             with contextlib.suppress(OSError, ResponseError):
                 async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
@@ -95,15 +101,20 @@ class Topology:
     async def _discover(self, pool: Pool) -> None:
         fields = await self.monitor.probe()
         async with self._discovering:
-            if self.partitions:
+            is_cluster = fields.get("cluster_enabled") == "1"
+            is_loading = fields.get("loading") == "1"  # a joining node does not know the number yet
+            count = int(fields.get("cluster_partitions", 1))
+            is_known = (is_cluster, count) == (self.is_cluster, self.partitions)
+            if self.partitions and (is_known or is_loading):
                 return
-            self.is_cluster = fields.get("cluster_enabled") == "1"
-            if self.is_cluster:
+            self.is_cluster = is_cluster
+            if is_cluster:
                 self._routes_by_slot = True
                 with contextlib.suppress(ResponseError):
                     await self.load_leaders(pool)
-            if fields.get("loading") != "1":  # a joining node does not know the number yet
-                self.partitions = int(fields.get("cluster_partitions", 1))
+            if not is_loading:
+                self.layout = Layout(int(fields.get("cluster_initial_partitions", count)), count)
+                self.partitions, self._partition_of_slot = count, self.layout.partition_of_slot()
 
     async def _avoid_unreachable(self, pool: Pool) -> None:
         """A frozen node accepts connections, so a request to it would wait for its timeout."""

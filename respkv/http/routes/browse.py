@@ -7,6 +7,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Body, Query, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
+from respkv.cluster.scan_cursor import cursor_after, decode_cursor
 from respkv.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.http.codec.values import from_base64, text_or_base64
 from respkv.http.overview.model import Overview
@@ -59,30 +60,27 @@ async def browse(
     pattern = _GLOB_CHARACTER.sub(rb"\\\g<0>", start) + (options.get("match") or b"*")
     nodes = nodes_of(request)
     leaderless = _leaderless(await request.app.state.collector.latest())
-    partitions = await nodes.partitions()
-    position, partition = divmod(int(cursor or 0), partitions)
+    layout, at = await nodes.layout(), int(cursor or 0)
     groups: dict[bytes, list[bytes]] = {}
     keys: list[bytes] = []
     examined, skipped = 0, []
-    enough = ROWS_ENOUGH if position or partition else FIRST_ROWS_ENOUGH
+    enough = ROWS_ENOUGH if at else FIRST_ROWS_ENOUGH
     deadline = time.monotonic() + SCAN_SECONDS
-    while partition < partitions:
+    while True:
+        partition = nodes.topology.partition_of(decode_cursor(at, layout.initial).slots.start)
+        found: list[bytes] = []
         if partition in leaderless:
             skipped.append(partition)
-            position, partition = 0, partition + 1
-            continue
-        position, found = await nodes.scan(
-            partition, position, "MATCH", pattern, "COUNT", SCAN_COUNT
-        )
-        examined += SCAN_COUNT if position else len(found)
+            at = cursor_after(partition, nodes.topology.layout)
+        else:
+            at, found = await nodes.scan(at, "MATCH", pattern, "COUNT", SCAN_COUNT)
+        examined += SCAN_COUNT if decode_cursor(at, layout.initial).position else len(found)
         for key in found:
             if not match and (end := key.find(SEPARATOR, len(start)) + 1):
                 groups.setdefault(key[:end], []).append(key)
             else:
                 keys.append(key)
-        if not position:
-            partition += 1
-        if len(groups) + len(keys) >= enough or time.monotonic() >= deadline:
+        if not at or len(groups) + len(keys) >= enough or time.monotonic() >= deadline:
             break
     return Listing(
         groups=[
@@ -92,7 +90,7 @@ async def browse(
         keys=[text_or_base64(key) for key in keys],
         examined=examined,
         skipped_partitions=skipped,
-        cursor=str(position * partitions + partition) if partition < partitions else "",
+        cursor=str(at or ""),
     )
 
 

@@ -39,7 +39,7 @@ LIMIT_MAX: Final = 1_000
 VISITED: Final = 1_000  # SCAN COUNT when a pattern may filter out most keys
 VISITED_MAX: Final = 50_000  # keys scanned per request, even if none of them matches
 
-_CURSOR: Final = re.compile(rb"([0-9]{1,5})-([0-9]{1,12})")
+_CURSOR: Final = re.compile(rb"([0-9]{1,5})-([0-9]{1,18})")
 _GLOB_SPECIAL: Final = re.compile(rb"([*?\[\]\\])")
 
 
@@ -98,37 +98,35 @@ async def _page(
 ) -> tuple[list[bytes], str | None]:
     """Return up to `limit` keys and the next cursor.
 
-    A cursor is a partition and the number of positions left to visit (see `Keyspace.scan`).
-    Positions are equal on all replicas, so a cursor survives a leader change.
+    A cursor is that of `Nodes.scan`, as its remainder and quotient by the initial number of
+    partitions. It survives leader changes and splits.
     """
-    partitions = await nodes.partitions()
-    partition, position = 0, 0
+    partitions = (await nodes.layout()).initial
+    at = 0
     if cursor:
         given = _CURSOR.fullmatch(cursor)
         if given is None or int(given[1]) >= partitions:
             raise Problem(400, "cursor: omit it, or pass the cursor of the previous page")
-        partition, position = int(given[1]), int(given[2])
+        at = int(given[2]) * partitions + int(given[1])
     matches = _matcher(match)
     pattern = _GLOB_SPECIAL.sub(rb"\\\1", prefix) + b"*" if prefix else match or b"*"
     found: list[bytes] = []
     visited = 0
     count = limit if pattern == b"*" else VISITED
-    while partition < partitions and len(found) < limit and visited < VISITED_MAX:
+    while len(found) < limit and visited < VISITED_MAX:
         count = max(count, limit - len(found))
         while True:
-            next_position, keys = await nodes.scan(
-                partition, position, "MATCH", pattern, "COUNT", count
-            )
+            following, keys = await nodes.scan(at, "MATCH", pattern, "COUNT", count)
             keys = [key for key in keys if matches is None or matches(key)]
             if len(keys) <= limit - len(found):
                 break
             count = max(count // 4, limit - len(found))  # each position has at most one key
         found += keys
         visited += count
-        partition, position = (partition, next_position) if next_position else (partition + 1, 0)
-    if partition == partitions:
-        return found, None
-    return found, f"{partition}-{position}"
+        at = following
+        if not at:
+            return found, None
+    return found, f"{at % partitions}-{at // partitions}"
 
 
 def _matcher(pattern: bytes | None) -> Callable[[bytes], object] | None:

@@ -16,12 +16,14 @@ from respkv.commands.generic.dump_restore import dump
 from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
-from respkv.errors import BadSyntax, CommandError
+from respkv.errors import BadSyntax, CommandError, Moved
 from respkv.keyspace.keyspace import Keyspace, Watched
+from respkv.keyspace.slots import slot_of
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
-from respkv.node.clients.internal_client import InternalClient
+from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
+from respkv.node.routing.router import RETRY_SECONDS, ClusterRouter
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
@@ -123,7 +125,7 @@ class MigrationTask:
     """One MIGRATE in flight: dumps the keys, restores them on the target, and deletes them."""
 
     def __init__(self, session: Connection, replica: Replica, options: MigrateOptions) -> None:
-        self._client = InternalClient(session.db, self._answered, self._lost)
+        self._db = session.db
         self._session = session
         self._replica = replica
         self._options = options
@@ -169,9 +171,10 @@ class MigrationTask:
         return dumped_keys
 
     async def _read(self, keys: list[bytes]) -> list[DumpedKey]:
+        client = await self._route()
         self._replica.begin_input()
         dumped_keys: list[DumpedKey] = await self._await_reply(
-            lambda: self._replica.submit_read(self._client, DUMP_KEYS, [[b"DUMP", *keys]])
+            lambda: self._replica.submit_read(client, DUMP_KEYS, [[b"DUMP", *keys]])
         )
         return dumped_keys
 
@@ -268,12 +271,32 @@ class MigrationTask:
         transaction.commands.append((del_, argv, False))
         transaction.watches = [watched for *_, watched in dumped_keys]
         transaction.writes = True
+        client = await self._route()
         await self._await_reply(
             lambda: self._replica.submit_transaction(
-                self._client, transaction, [encode_command(argv)], [b"EXEC"]
+                client, transaction, [encode_command(argv)], [b"EXEC"]
             )
         )
         return transaction.ran
+
+    async def _route(self) -> RoutedClient:
+        """Find the keys' replica again, as a split may have moved them; return a client for it.
+
+        Raises:
+            CommandError: this node no longer leads their slot.
+        """
+        node, slot = self._session.node, slot_of(self._options.keys[0])
+        deadline_ms = node.runtime.monotonic_ms() + node.config["cluster-hold-ms"]
+        while isinstance(router := node.router, ClusterRouter):
+            replica = router.replica_of(slot)
+            if replica is not None and replica.takes_commands:
+                self._replica = replica
+                break
+            refusal = router.redirection(self._session, slot)
+            if isinstance(refusal, Moved) or node.runtime.monotonic_ms() >= deadline_ms:
+                raise refusal
+            await asyncio.sleep(RETRY_SECONDS)
+        return RoutedClient(self._db, self._answered, self._lost)
 
     async def _await_reply(self, submit: Callable[[], None]) -> Any:
         """Call `submit`, and await the replica's reply.

@@ -1,17 +1,21 @@
 """Fan-out: runs a keyspace-wide command on many partitions and merges their replies."""
 
 from collections.abc import Callable
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from respkv.clock import Rng
+from respkv.cluster.view import ClusterView
 from respkv.commands.common.scan_options import parse_cursor
 from respkv.commands.table import WRITE, Command
-from respkv.errors import CommandError, LeadersChanged
+from respkv.errors import CommandError, LeadersChanged, TryAgain
 from respkv.node.routing.keys_fan_out import all_keys
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator
+from respkv.node.routing.scan import KeyShares
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
+from respkv.semantics import SPLIT_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.reply import OK, Reply, SteppedReply
 from respkv.wire.run import Argv, encode_command
@@ -26,16 +30,27 @@ Combine = Callable[[list[tuple[int, Reply]]], Reply]
 
 
 class PartitionCall(Client):
-    """The internal client that receives one partition's reply."""
+    """The internal client that receives one partition's reply; `replica` is None if remote."""
 
-    def __init__(self, fan_out: "FanOut", partition: int) -> None:
+    def __init__(self, fan_out: "FanOut", partition: int, replica: Replica | None) -> None:
         super().__init__()
         self.fan_out = fan_out
         self.partition = partition
+        self.split_partitions = 0  # `SplitState.partitions` when the command ran
+        self._replica = replica
+        self._is_answered = False
+
+    def record_split(self, partitions: int) -> None:
+        """Record a remote partition's last split before the command."""
+        self.split_partitions = partitions
 
     def reply(self, reply: Reply) -> None:
         """Pass the partition's reply to the fan-out."""
-        self.fan_out.handle_reply(self.partition, reply)
+        if self._replica is not None:
+            self.split_partitions = self._replica.keyspace.split.partitions
+        if not self._is_answered:
+            self._is_answered = True
+            self.fan_out.handle_reply(self, reply)
 
     def send_replies(self) -> None:
         """Do nothing: there is no connection."""
@@ -43,45 +58,60 @@ class PartitionCall(Client):
     def close_unknown(self) -> None:
         """Record that the outcome on this partition is unknown, which matters only for writes."""
         self.fan_out.has_unknown = True
-        self.fan_out.handle_reply(self.partition, LeadersChanged())
+        self.reply(LeadersChanged())
 
 
 class FanOut:
-    """One command in flight on the `wanted` partitions, whichever nodes lead them."""
+    """One command in flight on the `wanted` partitions, whichever nodes lead them.
+
+    A partition may have split before the command ran there. The command then also goes to the
+    child. It must not go to a child that split off afterwards, which has inherited its effect.
+
+    `retry` schedules a call, or returns False if the command has waited long enough.
+    """
 
     def __init__(
         self,
+        view: ClusterView,
         replicas: dict[int, Replica],
-        wanted: list[int],
+        shares: KeyShares,
         calls: LeaderRpc,
-        libraries: LibraryPropagator,
         command: Command,
         argv: Argv,
-        combine: Combine,
+        retry: Callable[[Callable[[], None]], bool],
         done: Callable[[Reply], None],
     ) -> None:
         self.has_unknown = False  # a partition may or may not have run the command
+        self._view = view
+        self._known_partitions = view.partitions  # when `wanted` was chosen
         self._replicas = replicas
+        self._shares = shares
         self._calls = calls
-        self._libraries = libraries
         self._command = command
         self._argv = argv
-        self._combine = combine
+        self._cursor = 0  # of SCAN
+        self._combine = FAN_OUT_COMMANDS[command.name]
+        self._retry = retry
         self._done: Callable[[Reply], None] | None = done
         self._replies: dict[int, Reply] = {}
         self.parts: dict[int, PartitionCall] = {}
-        self._wanted = wanted
+        self._wanted: list[int] = []
 
-    def start(self, partitions: int, rng: Rng) -> None:
+    def start(self, wanted: list[int], libraries: LibraryPropagator, rng: Rng) -> None:
         """Submit the command; SCAN visits one partition at a time, selected by its cursor."""
-        name = self._command.name
+        name, self._wanted = self._command.name, wanted
         if name == b"SCAN":
-            self._scan(partitions)
+            try:
+                self._cursor = parse_cursor(self._argv[1])
+            except CommandError as error:
+                self._finish(error)
+                return
+            self._scan()
             return
         if name in CHANGES_LIBRARIES:
             self._wanted = [0]
-            part = self.parts[0] = PartitionCall(self, 0)
-            self._libraries.submit_command(self._argv, part)
+            part = self.parts[0] = PartitionCall(self, 0, None)
+            libraries.submit_command(self._argv, part)
             return
         if name in SHOWS_LIBRARIES:  # every partition has all libraries
             leading = [number for number, replica in self._replicas.items() if replica.leads]
@@ -92,33 +122,65 @@ class FanOut:
         if not self._wanted:
             self._finish(self._combine([]))
         for partition in list(self._wanted):
-            self._submit(partition, self._argv)
+            self._submit(partition)
 
-    def _submit(self, partition: int, argv: Argv) -> None:
-        part = self.parts[partition] = PartitionCall(self, partition)
-        replica = self._replicas.get(partition)
-        if replica is not None and replica.leads:
-            if self._command.flags & WRITE:
-                replica.submit_write(part, self._command, [argv], encode_command(argv))
-            else:
-                replica.begin_input()
-                replica.submit_read(part, self._command, [argv])
-        elif self._command.flags & WRITE:
-            self._calls.write(partition, argv, part)
-        elif replica is not None:
-            self._calls.read(replica, self._command, argv, part)
-
-    def handle_reply(self, partition: int, reply: Reply) -> None:
-        """Record a partition's reply; a leader change becomes an error for the client to retry."""
-        if partition in self._replies:
+    def _scan(self) -> None:
+        page = self._shares.page(self._cursor)
+        if page.partition is None:
+            self._finish([b"0", []])
             return
-        if isinstance(reply, CommandError) and reply.text.startswith((b"MOVED ", b"CLUSTERDOWN ")):
+        self._wanted, self._known_partitions = [page.partition], self._view.partitions
+        self._combine = lambda replies: page.reply(replies[0][1])
+        self._argv = [self._argv[0], b"%d" % page.position, *self._argv[2:]]
+        self._submit(page.partition)
+
+    def _submit(self, partition: int) -> None:
+        replica, command, argv = self._replicas.get(partition), self._command, self._argv
+        is_remote = command.flags & WRITE != 0
+        if replica is not None and replica.leads:
+            is_remote = False
+        elif command.name == b"SCAN" and self._view.semantics >= SPLIT_SEMANTICS:
+            is_remote = replica is None or not replica.follows
+        part = PartitionCall(self, partition, None if is_remote else replica)
+        self.parts[partition] = part
+        if is_remote:
+            self._calls.run(partition, argv, part, part.record_split)
+        elif replica is None:
+            part.reply(LeadersChanged())
+        elif not replica.leads:
+            self._calls.read(replica, command, argv, part)
+        elif command.flags & WRITE:
+            replica.submit_write(part, command, [argv], encode_command(argv))
+        else:
+            replica.begin_input()
+            replica.submit_read(part, command, [argv])
+
+    def handle_reply(self, part: PartitionCall, reply: Reply) -> None:
+        """Record a partition's reply, or try again if a leader change has kept it from running."""
+        children: list[int] = []
+        if not isinstance(reply, CommandError):
+            later = range(self._known_partitions, part.split_partitions)
+            children = [n for n in later if self._view.layout.parent_of(n) == part.partition]
+        elif _is_leader_change(reply):
+            if self._may_retry() and self._retry(partial(self._submit, part.partition)):
+                return
             reply = LeadersChanged()
-        self._replies[partition] = reply
+        if children and self._command.name == b"SCAN":  # the position was from before the split
+            self._scan()
+            return
+        self._replies[part.partition] = reply
+        self._wanted += children
         if len(self._replies) == len(self._wanted):
             self._finish(
                 self._combine([(number, self._replies[number]) for number in self._wanted])
             )
+        for child in children:
+            self._submit(child)
+
+    def _may_retry(self) -> bool:
+        if self._command.name in CHANGES_LIBRARIES or not self._calls.is_supported:
+            return False
+        return not (self.has_unknown and self._command.flags & WRITE)
 
     def _finish(self, reply: Reply) -> None:
         """Deliver the reply, and break the reference cycles through `parts` and the callback."""
@@ -127,50 +189,10 @@ class FanOut:
             done(reply)
         self.parts.clear()
 
-    def _scan(self, partitions: int) -> None:
-        """Run one SCAN call on the partition that the cursor selects.
 
-        A cursor is (cursor within the partition) * partitions + partition, so 0 starts the first.
-        A partition whose scan began on this node is scanned to its end here, even if another node
-        is responsible for it by now.
-        """
-        try:
-            cursor = parse_cursor(self._argv[1])
-        except CommandError as error:
-            self._finish(error)
-            return
-        first_partition = cursor % partitions
-        inner_cursor = cursor // partitions
-        rest = [number for number in self._wanted if number >= first_partition]
-        if not rest or rest[0] != first_partition:
-            if inner_cursor and first_partition in self._replicas:
-                rest.insert(0, first_partition)
-            else:
-                inner_cursor = 0
-        if not rest:
-            self._finish([b"0", []])
-            return
-        partition = rest[0]
-        self._wanted = [partition]
-
-        def combine(replies: list[tuple[int, Reply]]) -> Reply:
-            reply = replies[0][1]
-            if isinstance(reply, SteppedReply):
-                return SteppedReply(incrementally(reply.steps), reply.held, reply.looks_up)
-            return cursor_of_node(reply)
-
-        def incrementally(steps: Steps[Reply]) -> Steps[Reply]:
-            return cursor_of_node((yield from steps))
-
-        def cursor_of_node(reply: Any) -> Reply:
-            if not isinstance(reply, (list, tuple)):
-                return reply
-            next_inner = int(reply[0])
-            following = next_inner * partitions + partition if next_inner else (rest[1:] or [0])[0]
-            return [b"%d" % following, reply[1]]
-
-        self._combine = combine
-        self._submit(partition, [self._argv[0], b"%d" % inner_cursor, *self._argv[2:]])
+def _is_leader_change(error: CommandError) -> bool:
+    texts = b"MOVED ", b"CLUSTERDOWN ", LeadersChanged.default_text, TryAgain.default_text
+    return error.text.startswith(texts)
 
 
 def _first_error(replies: list[tuple[int, Reply]]) -> CommandError | None:

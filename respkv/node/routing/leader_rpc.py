@@ -1,28 +1,33 @@
 """RPCs to remote partition leaders, for keyspace-wide commands.
 
-Replies carry no data. A write runs on the leader. A read uses ReadIndex: it runs on the local
-replica, once that has applied all that the leader had committed when it received the request (Raft
-thesis, section 6.4).
+A write runs on the leader. A read uses ReadIndex: it runs on the local replica, once that has applied
+all that the leader had committed when it received the request (Raft thesis, section 6.4). Only SCAN
+can also run on the leader.
+
+A reply is empty, an error, or a RESP array: the number of partitions after the partition's last
+split, and for SCAN the cursor and the keys.
 """
 
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from respkv.clock import Clock
 from respkv.cluster.rpc import LEADER_REPLY, LEADER_REQUEST, OUTCOME_UNKNOWN, RpcMessage
 from respkv.cluster.view import ClusterView
+from respkv.commands.arguments import int64_or_none
 from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, LeadersChanged
 from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.semantics import LEADER_RPC_SEMANTICS
-from respkv.wire.reply import OK, Reply
-from respkv.wire.request import RequestParser
+from respkv.wire.reply import OK, Reply, SteppedReply
+from respkv.wire.request import RequestParser, parse_batch
 from respkv.wire.run import Argv, encode_command
 
 CHANGE: Final = b"CHANGE-EVERYWHERE"
 TIMEOUT_MS: Final = 5_000  # for the leader to reply and the local replica to catch up
+SCAN_COUNT_MAX: Final = 1_000  # a page for a peer is computed without yielding
 
 
 class PendingCall:
@@ -35,7 +40,9 @@ class PendingCall:
         deadline_ms: int,
         client: Client,
         read: Callable[[], None] | None,
+        on_split: Callable[[int], None] | None,
     ) -> None:
+        self.on_split = on_split
         self.partition = partition
         self.leader = leader
         self.deadline_ms = deadline_ms
@@ -57,6 +64,7 @@ class LeaderRpc:
         starts: int,
     ) -> None:
         """`handle_change` serves the cluster-wide changes that peers request with `change`."""
+        self.grow: Callable[[int], None] = lambda _: None  # learns of a number of partitions
         self._view = view
         self._replicas = replicas
         self._send = send
@@ -75,13 +83,22 @@ class LeaderRpc:
         """Whether all peers support leader RPCs."""
         return self._view.semantics >= LEADER_RPC_SEMANTICS
 
-    def write(self, partition: int, argv: Argv, client: Client) -> None:
-        """Have the leader run a command; the client gets OK, an error, or `close_unknown`."""
-        self._call(partition, encode_command(argv), client, None)
+    def run(
+        self,
+        partition: int,
+        argv: Argv,
+        client: Client,
+        on_split: Callable[[int], None] | None = None,
+    ) -> None:
+        """Have the leader run a command; the client gets OK, a page, an error, or `close_unknown`.
+
+        Before that, the view and `on_split` learn of the partition's last split before the command.
+        """
+        self._call(partition, encode_command(argv), client, None, on_split)
 
     def change(self, partition: int, argv: Argv, is_repeat: bool, client: Client) -> None:
         """Have the leader make a cluster-wide change; see `propagation.py`."""
-        self.write(partition, [CHANGE, b"%d" % is_repeat, *argv], client)
+        self.run(partition, [CHANGE, b"%d" % is_repeat, *argv], client)
 
     def read(self, replica: Replica, command: Command, argv: Argv, client: Client) -> None:
         """Run a linearizable read on a local follower, using ReadIndex."""
@@ -105,7 +122,12 @@ class LeaderRpc:
         client.reply(LeadersChanged())
 
     def _call(
-        self, partition: int, payload: bytes, client: Client, read: Callable[[], None] | None
+        self,
+        partition: int,
+        payload: bytes,
+        client: Client,
+        read: Callable[[], None] | None,
+        on_split: Callable[[int], None] | None = None,
     ) -> None:
         view = self._view
         leader = view.live_leader(partition)
@@ -114,7 +136,9 @@ class LeaderRpc:
             return
         self._number += 1
         deadline_ms = self._clock.monotonic_ms() + TIMEOUT_MS
-        self._unanswered[self._number] = PendingCall(partition, leader, deadline_ms, client, read)
+        self._unanswered[self._number] = PendingCall(
+            partition, leader, deadline_ms, client, read, on_split
+        )
         self._send(
             partition, RpcMessage(LEADER_REQUEST, view.own_number, leader, self._number, 0, payload)
         )
@@ -169,6 +193,12 @@ class LeaderRpc:
             return
         if call.kind == OUTCOME_UNKNOWN:
             pending.client.close_unknown()
+        elif call.payload.startswith(b"*"):
+            count, *page = parse_batch(call.payload)[0][0][0]
+            self.grow(int(count))
+            if pending.on_split is not None:
+                pending.on_split(int(count))
+            pending.client.reply([page[0], page[1:]] if page else OK)
         elif call.payload or pending.read is None:
             pending.client.reply(CommandError(call.payload) if call.payload else OK)
         else:
@@ -176,14 +206,19 @@ class LeaderRpc:
             self._read_or_wait(pending)
 
     def _handle_request(self, partition: int, request: RpcMessage) -> None:
+        if request.payload:  # also if it is refused, since the sender then repeats the command
+            key = request.sender, partition
+            if request.number <= self._last_write.get(key, 0):
+                return  # a duplicate
+            self._last_write[key] = request.number
         replica = self._replicas.get(partition)
         if replica is None or not replica.leads:
             self._answer(partition, request, LEADER_REPLY, LeadersChanged.default_text)
             return
 
         def answered(reply: Reply) -> None:
-            error = reply.text if isinstance(reply, CommandError) else b""
-            self._answer(partition, request, LEADER_REPLY, error, replica.applied_index)
+            payload = _payload(reply, replica.keyspace.split.partitions if request.payload else 0)
+            self._answer(partition, request, LEADER_REPLY, payload, replica.applied_index)
 
         def lost() -> None:
             self._answer(partition, request, OUTCOME_UNKNOWN)
@@ -193,13 +228,12 @@ class LeaderRpc:
             # A ReadIndex request: once this empty read is served, the applied index is high enough.
             replica.submit_watch(client, [], [b""])
             return
-        key = request.sender, partition
-        if request.number <= self._last_write.get(key, 0):
-            return  # a duplicate
-        self._last_write[key] = request.number
         ((argvs, raw),) = RequestParser().feed(request.payload)
         if argvs[0][0] == CHANGE:
             self._handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
+        elif argvs[0][0].upper() == b"SCAN":
+            replica.begin_input()
+            replica.submit_read(client, resolve_logged(argvs[0]), [_with_limited_count(argvs[0])])
         else:
             replica.submit_write(client, resolve_logged(argvs[0]), argvs, raw)
 
@@ -208,8 +242,24 @@ class LeaderRpc:
         partition: int,
         request: RpcMessage,
         kind: int,
-        error: bytes = b"",
+        payload: bytes = b"",
         index: int = 0,
     ) -> None:
         own, caller = request.recipient, request.sender
-        self._send(partition, RpcMessage(kind, own, caller, request.number, index, error))
+        self._send(partition, RpcMessage(kind, own, caller, request.number, index, payload))
+
+
+def _payload(reply: Any, partitions: int) -> bytes:
+    if isinstance(reply, SteppedReply):
+        reply = reply.finish()
+    if isinstance(reply, CommandError):
+        return reply.text
+    page = [reply[0], *reply[1]] if isinstance(reply, list) else []
+    return encode_command([b"%d" % partitions, *page]) if partitions or page else b""
+
+
+def _with_limited_count(argv: Argv) -> Argv:
+    for at in range(3, len(argv), 2):
+        if argv[at - 1].upper() == b"COUNT" and (int64_or_none(argv[at]) or 0) > SCAN_COUNT_MAX:
+            argv[at] = b"%d" % SCAN_COUNT_MAX
+    return argv

@@ -3,6 +3,9 @@
 The leader of partition 0 makes all changes, so its log orders them. It then sends the resulting
 versioned state to the other partitions' leaders, and retries until all have it, whether or not a
 client still waits. After a failover the next leader continues.
+
+A child inherits the state that its parent had at the split. If the parent gets a change later, its
+confirmation adds the child to the view, so the client waits for the child too.
 """
 
 from collections.abc import Callable
@@ -202,7 +205,7 @@ class Propagator:
         if replica is not None and replica.leads:
             replica.submit_write(internal_client, self._command(), [argv], raw)
         else:
-            self._calls.write(partition, argv, internal_client)
+            self._calls.run(partition, argv, internal_client)
 
     def tick(self) -> None:
         """Retry propagation to the partitions that lack the latest version."""

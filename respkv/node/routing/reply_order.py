@@ -2,11 +2,15 @@
 
 from collections.abc import Callable
 
-from respkv.errors import CommandError, Unblocked
+from respkv.clock import Clock
+from respkv.commands.common.blocking import unblock_reply
+from respkv.errors import CommandError, SlotMoved, Unblocked
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
 from respkv.replica.client import BlockedCallHandle, Client
+from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.wire.reply import OK, OK_RESP, Reply, is_error
+from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
 
 
@@ -19,12 +23,14 @@ class PartitionClient(Client):
         reply_order: "ReplyOrder",
         partition: int,
         moved: Callable[[Session, int], CommandError],
+        clock: Clock,
     ) -> None:
         super().__init__()
         self.connection = connection
         self.partition = partition
         self._reply_order = reply_order
         self._moved = moved
+        self._clock = clock
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
 
@@ -36,10 +42,31 @@ class PartitionClient(Client):
             self.replies.append(OK_RESP)
             return
         if is_error(reply):
+            if isinstance(reply, SlotMoved) and self._follow_split():
+                return
             if isinstance(reply, Unblocked) and reply.text == Unblocked.default_text:
                 reply = self._moved(self.connection, self.waits_for_slot)
             self.connection.count_error(reply)
         self.replies.append(encode_or_begin(reply, self.connection.resp))
+
+    def _follow_split(self) -> bool:
+        """Handle a blocked call whose keys have moved to a child; False leaves it to MOVED.
+
+        XREAD runs again with its resolved ids: a client that repeated `$` would miss entries.
+        """
+        call, waiting = self.connection.blocked, self.connection.requests_waiting()
+        if not isinstance(call, BlockedClientCall) or waiting is None:
+            return False
+        if call.reason:
+            self.reply(unblock_reply(call.reason))
+            return True
+        if call.argv[0] != b"XREAD":
+            return False
+        left_ms = max(call.deadline_ms - self._clock.monotonic_ms(), 1) if call.timeout_ms else 0
+        argv = [b"XREAD", b"BLOCK", b"%d" % left_ms, *call.argv[1:]]
+        waiting.insert(0, ([argv], encode_command(argv)))
+        self._reply_order.forget_last()
+        return True
 
     def count_error(self, error: CommandError) -> None:
         """Count an error inside the reply to a transaction."""
@@ -86,6 +113,12 @@ class ReplyOrder:
             order[-1] = (source, order[-1][1] + 1, b"")
         else:
             order.append((source, 1, b""))
+
+    def forget_last(self) -> None:
+        """Undo the last `expect`."""
+        source, count, _ = self.awaited.pop()
+        if count > 1:
+            self.awaited.append((source, count - 1, b""))
 
     def drain(self, connection: Session) -> None:
         """Pass the connection all replies that are ready, up to the first missing one."""

@@ -5,10 +5,14 @@
 connection's `ReplyOrder` merges their replies back into request order.
 """
 
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.cluster.redirect import redirect
+from respkv.cluster.scan_cursor import EXTENDED
 from respkv.cluster.view import ClusterView
+from respkv.commands.arguments import int64_or_none
 from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import BLOCKING, SCRIPT, WRITE, Command, resolve, resolve_logged
 from respkv.config import Config
@@ -30,6 +34,7 @@ from respkv.node.routing.keys_fan_out import keys_of_partition
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
+from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
@@ -42,6 +47,7 @@ from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import encode_or_begin
 
 UNROUTED: Final = -1  # a command without keys
+RETRY_SECONDS: Final = 0.01  # for a part of a command whose partition is between leaders
 # Each master covers its own partitions.
 SHARDED_READS: Final = frozenset((b"DBSIZE", b"KEYS", b"SCAN"))
 
@@ -71,6 +77,7 @@ class ClusterRouter:
         self._stats = stats
         self.replicas = replicas
         self.calls = calls
+        self.shares = KeyShares(view, replicas)
         self.users = users
         self._libraries = libraries
         self._stale_maps = StaleSlotMaps()
@@ -389,8 +396,15 @@ class ClusterRouter:
 
     def leads(self, key: bytes) -> bool:
         """Return whether this node leads the slot of a key or shard channel."""
-        replica = self.replica_of(slot_of(key))
-        return replica is not None and replica.leads
+        return self.leads_partition(self._partition_of_slot[slot_of(key)])
+
+    def leads_partition(self, partition: int) -> bool:
+        """Return whether this node leads a partition, or the parent of one that is still new."""
+        replica = self.replicas.get(partition)
+        if replica is not None and replica.leads:
+            return True
+        view = self.view
+        return partition in view.new_children and view.presumed_leader(partition) == view.own_number
 
     def notifies_for(self, key: bytes) -> bool:
         """Return whether this node publishes a key's events: only its leader does."""
@@ -431,7 +445,7 @@ class ClusterRouter:
         source = reply_order.partition_clients.get(partition)
         if source is None:
             source = reply_order.partition_clients[partition] = PartitionClient(
-                connection, reply_order, partition, self._moved
+                connection, reply_order, partition, self._moved, self._runtime
             )
         source.principal = connection.principal
         return source
@@ -520,17 +534,19 @@ class ClusterRouter:
 
         Without leader RPCs (semantics 3), a node covers the partitions that it leads.
         """
-        if self.view.semantics < LEADER_RPC_SEMANTICS:
-            return [number for number, replica in sorted(self.replicas.items()) if replica.leads]
-        if command.flags & WRITE:
+        if self.calls.is_supported and command.flags & WRITE:
             return list(range(self.view.partitions))
-        if command.name == b"RANDOMKEY":
-            return sorted(self.replicas)
-        return [
-            number
-            for number, replica in sorted(self.replicas.items())
-            if self.view.key_reporter(number, replica.raft.voters) == self.view.own_number
-        ]
+        if self.calls.is_supported and command.name == b"RANDOMKEY":
+            own, voters = self.view.own_number, self.view.voters
+            children = [child for child in self.view.new_children if own in voters[child]]
+            return sorted({*self.replicas, *children})
+        return self.shares.reported()
+
+    def _retry_fan_out(self, began_ms: int, submit: Callable[[], None]) -> bool:
+        if self._runtime.monotonic_ms() - began_ms >= self._config["cluster-hold-ms"]:
+            return False
+        self._loop.call_later(RETRY_SECONDS, submit)
+        return True
 
     def _fan_out(self, connection: Session, command: Command, argvs: list[Argv]) -> None:
         """Run a command on all partitions that it covers; the client's later commands wait."""
@@ -546,7 +562,7 @@ class ClusterRouter:
                     self._reject(connection, SlotNotServed())
             return
         reply_order = self._reply_order(connection)
-        if command.name in SHARDED_READS and self._has_stale_map(connection, reply_order):
+        if _needs_slot_map(command, argvs[0]) and self._has_stale_map(connection, reply_order):
             self._reject(connection, StaleSlotMap())
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
@@ -570,16 +586,16 @@ class ClusterRouter:
 
         self._defer(connection, argvs[1:])
         fan_out = FanOut(
+            self.view,
             self.replicas,
-            wanted,
+            self.shares,
             self.calls,
-            self._libraries,
             command.with_handler(keys_of_partition) if command.name == b"KEYS" else command,
             argvs[0],
-            FAN_OUT_COMMANDS[command.name],
+            partial(self._retry_fan_out, self._runtime.monotonic_ms()),
             done,
         )
-        fan_out.start(self.view.partitions, self._runtime.rng)
+        fan_out.start(wanted, self._libraries, self._runtime.rng)
 
     # --- replies -----------------------------------------------------------------------------
 
@@ -588,6 +604,12 @@ class ClusterRouter:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is not None:
             reply_order.drain(connection)
+
+
+def _needs_slot_map(command: Command, argv: Argv) -> bool:
+    """A scan that has begun keeps its slots, whichever masters appear meanwhile."""
+    has_begun = command.name == b"SCAN" and (int64_or_none(argv[1]) or 0) >= EXTENDED
+    return command.name in SHARDED_READS and not has_begun
 
 
 def _client_key(connection: Session) -> ClientKey:

@@ -7,8 +7,8 @@ from respkv.commands.arguments import int64_or_none
 from respkv.commands.generic.cluster_scan import parse_slot
 from respkv.errors import BadSubcommand, BadSyntax, CommandError
 from respkv.keyspace.key_walk import KeyWalk
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, Layout, slot_of
-from respkv.replica.replica import Replica
 from respkv.steps import Steps
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.run import Argv
@@ -22,17 +22,17 @@ class _Query(NamedTuple):
     limit: int = SLOTS
 
 
-def slot_stats(replicas: list[Replica], layout: Layout, argv: Argv) -> Reply:
-    """Return the reply for these replicas' slots; raise CommandError if `argv` is invalid."""
+def slot_stats(keyspaces: dict[int, Keyspace], layout: Layout, argv: Argv) -> Reply:
+    """Return the reply for these partitions' slots; raise CommandError if `argv` is invalid."""
     query = _parse(argv)
     slots: list[int] = []
     walks = []
-    for replica in replicas:
-        start = max(query.slots.start, layout.slots[replica.partition].start)
-        stop = min(query.slots.stop, layout.slots[replica.partition].stop)
+    for partition, keyspace in keyspaces.items():
+        start = max(query.slots.start, layout.slots[partition].start)
+        stop = min(query.slots.stop, layout.slots[partition].stop)
         if start < stop:
             slots += range(start, stop)
-            walks.append(KeyWalk(replica.keyspace, 0))
+            walks.append(KeyWalk(keyspace, 0))
     return SteppedReply(_count(query, slots, walks), [])
 
 

@@ -1,0 +1,122 @@
+"""Cluster mode: the partitions whose keys this node reports, and the part that a SCAN call visits.
+
+A *share* is a set of slots, as a bit mask. See "SCAN covers a fixed set of slots" in
+cluster/DESIGN.md.
+"""
+
+from collections import deque
+from typing import Any, Final
+from zlib import crc32
+
+from respkv.cluster.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
+from respkv.cluster.view import ClusterView
+from respkv.keyspace.slots import SLOTS, Layout
+from respkv.replica.replica import Replica
+from respkv.semantics import LEADER_RPC_SEMANTICS, SPLIT_SEMANTICS
+from respkv.steps import Steps
+from respkv.wire.reply import Reply, SteppedReply
+
+OVERLAP_TICKS: Final = 3  # nodes do not learn of a topology at the same instant
+_EVERY_SLOT: Final = (1 << SLOTS) - 1
+
+
+class ScanPage:
+    """One SCAN call on one partition. A `share_id` of None selects plain cursors."""
+
+    def __init__(
+        self, view: ClusterView, cursor: ScanCursor, share: int, share_id: int | None
+    ) -> None:
+        self._layout = view.layout
+        self._share_id = share_id
+        self.partition = _next_partition(view, share, cursor.slots.start)  # None: the scan is over
+        slots = range(SLOTS) if self.partition is None else view.layout.slots[self.partition]
+        self.position = cursor.position if slots == cursor.slots else 0
+        self._following = _next_partition(view, share, slots.stop)
+
+    def reply(self, page: Any) -> Reply:
+        """Turn the partition's reply into the node's."""
+        if isinstance(page, SteppedReply):
+            return SteppedReply(self._replying(page.steps), page.held, page.looks_up)
+        if not isinstance(page, (list, tuple)):
+            return page
+        position, layout = int(page[0]), self._layout
+        partition = self.partition if position else self._following
+        if partition is None:
+            cursor = 0
+        elif self._share_id is None:
+            cursor = position * layout.initial + partition
+        else:
+            following = ScanCursor(layout.slots[partition], position, self._share_id)
+            cursor = following.encode(layout.initial)
+        return [b"%d" % cursor, page[1]]
+
+    def _replying(self, steps: Steps[Reply]) -> Steps[Reply]:
+        return self.reply((yield from steps))
+
+
+class KeyShares:
+    """This node's current share, and those with which scans have begun."""
+
+    def __init__(self, view: ClusterView, replicas: dict[int, Replica]) -> None:
+        self._view = view
+        self._replicas = replicas
+        self._by_id: dict[int, int] = {}
+        self._preferred = list(view.preferred)  # as of the last tick
+        self._given_up: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
+
+    def reported(self) -> list[int]:
+        """Return the partitions whose keys this node reports; a new child may not be open yet."""
+        view, replicas = self._view, self._replicas
+        if view.semantics < LEADER_RPC_SEMANTICS:
+            return [number for number, replica in sorted(replicas.items()) if replica.leads]
+        voters = {child: list(view.voters[child]) for child in view.new_children}
+        for number, replica in replicas.items():
+            voters[number] = replica.raft.voters or list(view.voters[number])
+        own = view.own_number
+        return [each for each in sorted(voters) if view.key_reporter(each, voters[each]) == own]
+
+    def tick(self) -> None:
+        """Remember the slots that have got another preferred leader than this node."""
+        self._given_up.append(self._just_given_up())
+        self._preferred = list(self._view.preferred)
+
+    def page(self, number: int) -> ScanPage:
+        """Return what a SCAN with this cursor visits."""
+        view = self._view
+        cursor = decode_cursor(number, view.layout.initial)
+        share = _share_of(self.reported(), view.layout)
+        is_plain = 0 < number < EXTENDED or view.semantics < SPLIT_SEMANTICS
+        if is_plain and view.partitions == view.layout.initial:
+            is_local = view.partition_of_slot[cursor.slots.start] in self._replicas
+            if cursor.position and (is_local or view.semantics >= SPLIT_SEMANTICS):
+                share |= 1 << cursor.slots.start
+            return ScanPage(view, cursor, share, None)
+        if number:  # an unknown id is from another node, or from before a restart
+            share |= self._by_id.get(cursor.share_id, _EVERY_SLOT)
+            return ScanPage(view, cursor, share, cursor.share_id)
+        for given_up in (*self._given_up, self._just_given_up()):
+            share |= given_up
+        share_id = 1 + crc32(share.to_bytes(SLOTS // 8)) % (SHARE_IDS - 1)
+        self._by_id[share_id] = self._by_id.get(share_id, 0) | share
+        return ScanPage(view, cursor, share, share_id)
+
+    def _just_given_up(self) -> int:
+        view, before = self._view, self._preferred
+        for child in range(len(before), view.partitions):
+            before.append(before[view.layout.parent_of(child)])
+        if before == view.preferred:
+            return 0
+        own = view.own_number
+        lost = [each for each, now in enumerate(view.preferred) if before[each] == own != now]
+        return _share_of(lost, view.layout)
+
+
+def _share_of(partitions: list[int], layout: Layout) -> int:
+    ranges = [layout.slots[partition] for partition in partitions]
+    return sum([(1 << slots.stop) - (1 << slots.start) for slots in ranges])
+
+
+def _next_partition(view: ClusterView, share: int, slot: int) -> int | None:
+    """Return the partition of the share's first slot from `slot` on."""
+    rest = share >> slot
+    return view.partition_of_slot[slot + (rest & -rest).bit_length() - 1] if rest else None
