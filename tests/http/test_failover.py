@@ -6,6 +6,7 @@ import time
 import httpx
 import pytest
 
+from tests.cluster.split.splits import partitions_at, split
 from tests.harness.dev_cluster import DevCluster
 from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import LocalCluster
@@ -106,7 +107,7 @@ def test_without_a_quorum_the_status_is_503_and_nothing_is_written(tmp_path):
         assert value_of(http.get(f"/kv/{key}")) == "before"
 
 
-def test_key_listing_is_complete_while_leaders_move(tmp_path):
+def test_key_listing_is_complete_while_partitions_split_and_leaders_move(tmp_path):
     with (
         LocalCluster(tmp_path) as local_cluster,
         HttpServer(local_cluster.nodes[0].port) as process,
@@ -118,6 +119,8 @@ def test_key_listing_is_complete_while_leaders_move(tmp_path):
         found: set[str] = set()
         cursor: dict[str, str] = {}
         for number in range(1_000):
+            if number == 2:
+                split(local_cluster, 2 * partitions_at(local_cluster.nodes[0]))
             if number == 5:
                 local_cluster.nodes[1].kill()
             if number == 20:

@@ -204,14 +204,21 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
          tips=(*VARIES, "request_policy:all_shards"), since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
 def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
     """Count the keys in the slots that this node leads."""
-    view = cluster_of(session).view
-    return slot_stats(session.node.reported_replicas(), view.layout, argv)
+    cluster = cluster_of(session)
+    return slot_stats(_led_keyspaces(session, cluster), cluster.view.layout, argv)
 
 
 def _led_keyspace(session: Connection, cluster: ClusterService, slot: int) -> Keyspace | None:
-    keyspace = cluster.keyspace(cluster.view.partition_of_slot[slot])
-    led = [replica.keyspace for replica in session.node.reported_replicas()]
-    return keyspace if keyspace in led else None
+    return _led_keyspaces(session, cluster).get(cluster.view.partition_of_slot[slot])
+
+
+def _led_keyspaces(session: Connection, cluster: ClusterService) -> dict[int, Keyspace]:
+    led = {replica.partition: replica.keyspace for replica in session.node.reported_replicas()}
+    for child in cluster.view.new_children:
+        keyspace = cluster.keyspace(child)
+        if keyspace is not None and cluster.view.layout.parent_of(child) in led:
+            led[child] = keyspace
+    return led
 
 
 def _stepped(keyspace: Keyspace, steps: Steps[Reply]) -> Reply:

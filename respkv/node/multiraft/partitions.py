@@ -79,6 +79,7 @@ class Partitions:
         self.calls = LeaderRpc(
             view, self.replicas, self.send, self._handle_change_request, node.runtime, starts
         )
+        self.calls.grow = self.grow
         self.node_calls = NodeRpc(node, view.own_number, self.send, starts)
         self.node_calls.handlers[FSYNC] = node.fsync_checks.handle_request
         node.fsync_checks.peers, node.fsync_checks.call = view.reachable_peers, self.node_calls.call
@@ -90,6 +91,7 @@ class Partitions:
         self.on_split: Callable[[Replica], None] = lambda _: None
         self.on_sharded: Callable[[], None] = lambda: None
         self.initial_databases = 0  # if the cluster began in replicated mode
+        self.split_off: dict[int, Keyspace] = {}  # children not yet given to their replicas
         self._early_votes: dict[int, Message] = {}  # requests for a child that is not open yet
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
@@ -252,6 +254,7 @@ class Partitions:
         if self._ticks % BALANCE_TICKS == 0 and not self._node.loading:
             self._balance()
         if self.router is not None:
+            self.router.shares.tick()
             self._libraries.tick()
             self._users.tick()
             self.settings.tick()
@@ -483,7 +486,7 @@ class Partitions:
     def keyspace(self, partition: int) -> Keyspace | None:
         """Return the keyspace of the local replica of a partition, or None if there is none."""
         replica = self.replicas.get(partition)
-        return None if replica is None else replica.keyspace
+        return self.split_off.get(partition) if replica is None else replica.keyspace
 
     def followers(self) -> list[Follower]:
         """Return the followers of the partitions that this node leads, by node number."""
@@ -552,6 +555,8 @@ class PartitionPeers(Peers):
             slot = slot_of_command(resolve_logged(argv), argv)
         if slot < 0:
             slot = view.partition_of_slot.index(self._partition)
-        if leader_id == view.own_number:
+        replica = self._partitions.replicas.get(self._partition)
+        has_split = replica is not None and replica.is_rerouting
+        if leader_id == view.own_number and not has_split:
             return TryAgain().text
-        return router.redirection(client.connection, slot).text
+        return router.redirection(client.connection, slot, to_itself=has_split).text

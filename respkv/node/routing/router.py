@@ -395,11 +395,8 @@ class ClusterRouter:
         return self.redirection(connection, slot, to_itself=True)
 
     def leads(self, key: bytes) -> bool:
-        """Return whether this node leads the slot of a key or shard channel."""
-        return self.leads_partition(self._partition_of_slot[slot_of(key)])
-
-    def leads_partition(self, partition: int) -> bool:
-        """Return whether this node leads a partition, or the parent of one that is still new."""
+        """Return whether this node leads the slot of a key or shard channel, or is splitting it."""
+        partition = self._partition_of_slot[slot_of(key)]
         replica = self.replicas.get(partition)
         if replica is not None and replica.leads:
             return True
@@ -537,9 +534,7 @@ class ClusterRouter:
         if self.calls.is_supported and command.flags & WRITE:
             return list(range(self.view.partitions))
         if self.calls.is_supported and command.name == b"RANDOMKEY":
-            own, voters = self.view.own_number, self.view.voters
-            children = [child for child in self.view.new_children if own in voters[child]]
-            return sorted({*self.replicas, *children})
+            return self.shares.local()
         return self.shares.reported()
 
     def _retry_fan_out(self, began_ms: int, submit: Callable[[], None]) -> bool:

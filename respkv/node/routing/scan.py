@@ -64,16 +64,23 @@ class KeyShares:
         self._preferred = list(view.preferred)  # as of the last tick
         self._given_up: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
 
+    def local(self) -> list[int]:
+        """Return the partitions with a replica on this node, also a child that is not open yet."""
+        view = self._view
+        children = range(view.layout.initial, view.partitions)
+        expected = [child for child in children if view.own_number in view.voters[child]]
+        return sorted({*self._replicas, *expected})
+
     def reported(self) -> list[int]:
-        """Return the partitions whose keys this node reports; a new child may not be open yet."""
+        """Return the partitions whose keys this node reports."""
         view, replicas = self._view, self._replicas
         if view.semantics < LEADER_RPC_SEMANTICS:
             return [number for number, replica in sorted(replicas.items()) if replica.leads]
-        voters = {child: list(view.voters[child]) for child in view.new_children}
+        voters = {number: list(view.voters[number]) for number in self.local()}
         for number, replica in replicas.items():
-            voters[number] = replica.raft.voters or list(view.voters[number])
+            voters[number] = replica.raft.voters or voters[number]
         own = view.own_number
-        return [each for each in sorted(voters) if view.key_reporter(each, voters[each]) == own]
+        return [each for each in voters if view.key_reporter(each, voters[each]) == own]
 
     def tick(self) -> None:
         """Remember the slots that have got another preferred leader than this node."""

@@ -35,7 +35,7 @@ class Children:
         self._view = partitions.view
         self._membership = membership
         self._topology = topology
-        self._starting: list[int] = []  # split off, and not yet given to their replicas
+        self._starting = partitions.split_off
         self._file_sets: dict[int, FileSet] = {}  # of upper halves, by child
         self._deletion = Job(node.runtime)
         node.environment.child_backing = self._backing
@@ -104,8 +104,10 @@ class Children:
         checkpointer = self._partitions.snapshot_managers[parent.partition].checkpointer
         checkpointer.frees_space = True
         if keyspace is None:
+            if parent.keyspace.split.partitions - 1 not in self._partitions.replicas:
+                self._node.tracking.invalidate_all()  # this node will not see the child's changes
             return
-        self._starting.append(keyspace.split.partition)
+        self._starting[keyspace.split.partition] = keyspace
         parent.raft.broadcast_commit()  # the child's election needs a second replica
         start = partial(self._start, keyspace, parent)
         if checkpointer.job.is_running:  # it ends now, and may have frozen values of the child
@@ -116,14 +118,18 @@ class Children:
 
     def _start(self, keyspace: Keyspace, parent: Replica) -> None:
         number, partitions = keyspace.split.partition, self._partitions
-        self._starting.remove(number)
+        self._starting.pop(number, None)
         if not (self._view.own_number in keyspace.split.voters and self._needs_state(number)):
+            self._node.tracking.invalidate_all()
             self._node.runtime.run_steps(freeing(keyspace))
             return
         if number not in partitions.replicas:
             finish(partitions.open(number, [], None))
         child = partitions.replicas[number]
+        if not child.applied_index:
+            child.watch_changes(False)  # no key changes, so clients keep their caches
         partitions.snapshot_managers[number].inherit(keyspace)
+        self._node.tracking.update_watching()
         if parent.log_clock.is_set:
             child.log_clock.continue_from(parent.log_clock)
         logger.info("partition %d has split off partition %d", parent.partition, number)

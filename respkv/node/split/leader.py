@@ -7,6 +7,7 @@ from respkv.cluster.topology import Topology
 from respkv.keyspace.halves import Halves
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
+from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.reply_order import PartitionClient
@@ -23,6 +24,7 @@ STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
 REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
+_HAVE_KEYS: Final = (PartitionClient, RoutedClient)
 
 
 class SplitLeader:
@@ -90,7 +92,7 @@ class SplitLeader:
                 self._copy(replica, halves)
             return
         replica.draining_term = replica.leading_term
-        if not any([isinstance(each, PartitionClient) for each in replica.waiting_clients()]):
+        if not any([isinstance(each, _HAVE_KEYS) for each in replica.waiting_clients()]):
             self._log(replica, b"FINISH", replica.leading_term, *replica.raft.voters)
 
     def _copy(self, replica: Replica, halves: Halves) -> None:
