@@ -61,8 +61,7 @@ class KeyShares:
         self._view = view
         self._replicas = replicas
         self._by_id: dict[int, int] = {}
-        self._preferred = list(view.preferred)  # as of the last tick
-        self._given_up: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
+        self._recent: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
 
     def local(self) -> list[int]:
         """Return the partitions with a replica on this node, also a child that is not open yet."""
@@ -83,9 +82,10 @@ class KeyShares:
         return [each for each in voters if view.key_reporter(each, voters[each]) == own]
 
     def tick(self) -> None:
-        """Remember the slots that have got another preferred leader than this node."""
-        self._given_up.append(self._just_given_up())
-        self._preferred = list(self._view.preferred)
+        """Remember the current share, once partitions have split."""
+        layout = self._view.layout
+        if layout.count > layout.initial:
+            self._recent.append(_share_of(self.reported(), layout))
 
     def page(self, number: int) -> ScanPage:
         """Return what a SCAN with this cursor visits."""
@@ -101,21 +101,11 @@ class KeyShares:
         if number:  # an unknown id is from another node, or from before a restart
             share |= self._by_id.get(cursor.share_id, _EVERY_SLOT)
             return ScanPage(view, cursor, share, cursor.share_id)
-        for given_up in (*self._given_up, self._just_given_up()):
-            share |= given_up
+        for recent in self._recent:
+            share |= recent
         share_id = 1 + crc32(share.to_bytes(SLOTS // 8)) % (SHARE_IDS - 1)
         self._by_id[share_id] = self._by_id.get(share_id, 0) | share
         return ScanPage(view, cursor, share, share_id)
-
-    def _just_given_up(self) -> int:
-        view, before = self._view, self._preferred
-        for child in range(len(before), view.partitions):
-            before.append(before[view.layout.parent_of(child)])
-        if before == view.preferred:
-            return 0
-        own = view.own_number
-        lost = [each for each, now in enumerate(view.preferred) if before[each] == own != now]
-        return _share_of(lost, view.layout)
 
 
 def _share_of(partitions: list[int], layout: Layout) -> int:
