@@ -58,7 +58,7 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
     problems += joining
     if not membership["version"]:
         report("the new features of this release are not enabled", "run respkv cluster upgrade")
-    elif not (membership["moving"] or down) and _planned_moves(target):
+    elif not (membership["moving"] or membership.get("split") or down) and _planned_moves(target):
         report(
             "replica placement differs from the hash ring",
             "preview the moves with respkv cluster rebalance --dry-run",

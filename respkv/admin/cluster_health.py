@@ -2,10 +2,13 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from typing import Any
 
 from respkv.admin.backup_status import BackupStatus, backup_status
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
+from respkv.admin.operations import operation_lines, repairs_of, split_of
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
+from respkv.cluster.repair_status import RepairStatus
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
 
@@ -17,6 +20,9 @@ class ClusterHealth:
     problems: list[Problem]
     failures_tolerated: int | None
     backup: BackupStatus
+    repairs: list[RepairStatus]
+    split: dict[str, Any] | None
+    operations: list[str]  # those two in words
 
 
 def collect_health(target: Target) -> ClusterHealth:
@@ -26,14 +32,17 @@ def collect_health(target: Target) -> ClusterHealth:
         Refused, Unreachable: `target` did not return the node list.
     """
     with target.connect() as client:
-        nodes = [node for node in parse_cluster_nodes(str(client.cluster("NODES"))) if node["up"]]
-    addresses = {node["id"]: f"{node['host']}:{node['port']}" for node in nodes}
+        members = parse_cluster_nodes(str(client.cluster("NODES")))
+    nodes = [node for node in members if node["up"]]
+    addresses = {node["id"]: f"{node['host']}:{node['port']}" for node in members}
     targets = [
         target if node["asked"] else target.peer(node["host"] or target.host, node["port"])
         for node in nodes
     ]
     with ThreadPoolExecutor(max(1, len(targets))) as pool:
-        results = dict(zip(addresses, pool.map(_fetch_info, targets), strict=True))
+        results = dict(
+            zip([node["id"] for node in nodes], pool.map(_fetch_info, targets), strict=True)
+        )
     infos = {node_id: result for node_id, result in results.items() if isinstance(result, dict)}
     unchecked = [
         {
@@ -47,7 +56,15 @@ def collect_health(target: Target) -> ClusterHealth:
     is_unknown = any(isinstance(result, Refused) for result in results.values())
     tolerated = None if is_unknown else failures_tolerated(infos)
     problems = unchecked + cluster_problems(infos, addresses)
-    return ClusterHealth(problems, tolerated, backup_status(infos.values()))
+    found = infos.values()
+    return ClusterHealth(
+        problems,
+        tolerated,
+        backup_status(found),
+        repairs_of(found),
+        split_of(found),
+        operation_lines(found, addresses),
+    )
 
 
 def _fetch_info(node: Target) -> Fields | Refused | Unreachable:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.formatting import megabytes, plural
+from respkv.admin.operations import split_line
 from respkv.admin.quorum import QuorumWatch
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
 from respkv.remote.client import Refused, Unreachable
@@ -13,11 +14,13 @@ from respkv.remote.refusals import (
 )
 from respkv.remote.target import Target
 
+SPLIT_LINE_SECONDS = 1.0  # between progress lines, as the number of keys changes with every poll
+
 
 def fetch_membership(target: Target) -> dict[str, Any]:
     """Return the member list, with move progress and partition sizes merged from all nodes.
 
-    Only a partition's leader knows the progress of its move, so every node is queried.
+    Only a partition's leader knows the progress of its move or split, so every node is queried.
 
     Raises:
         Refused, Unreachable: the query to `target` failed.
@@ -30,6 +33,9 @@ def fetch_membership(target: Target) -> dict[str, Any]:
             continue  # the new leaders of its partitions report them
         membership["moves"].update(report["moves"])
         membership["bytes"].update(report["bytes"])
+        split = report.get("split")
+        if membership.get("split") and split and (split["keys"] or split["obstacle"]):
+            membership["split"] = split
     return membership
 
 
@@ -56,21 +62,32 @@ def submit_change(
 
 
 def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
-    """Wait until all moves have finished and leaving nodes are removed; return the member list.
+    """Wait until splits and moves have finished and leaving nodes are gone; return the members.
 
     Raises:
         NotDone: `deadline` has passed; the moves continue in the background.
         Unreachable: `target` does not respond.
     """
-    last_line, progress = "", MoveProgress()
+    try:
+        return _follow_moves(target, deadline, show)
+    except KeyboardInterrupt:
+        show("the operation continues in the background; respkv cluster cancel stops it")
+        raise
+
+
+def _follow_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+    last_line, shown_at, progress = "", 0.0, MoveProgress()
     while True:
         membership = fetch_membership(target)
         leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
-        if not (membership["moving"] or leaving):
+        split = membership.get("split")  # releases before 0.4.0 lack the field
+        if not (membership["moving"] or leaving or split):
             return membership
         line = progress.line(membership)
-        if line != last_line:
-            last_line = line
+        if split:
+            line = split_line(split) + (f"; {line}" if membership["moving"] else "")
+        if line != last_line and not (split and time.monotonic() < shown_at + SPLIT_LINE_SECONDS):
+            last_line, shown_at = line, time.monotonic()
             show(line)
         down = ", ".join(each["address"] for each in membership["members"] if not each["up"])
         advice = f". Unreachable: {down}; run respkv cluster check for advice" if down else ""

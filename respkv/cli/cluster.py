@@ -94,6 +94,9 @@ def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
         "problems": problems,
         "failures_tolerated": report.failures_tolerated,
         "backup": asdict(report.backup),
+        "repairs": [each._asdict() for each in report.repairs],
+        "split": report.split,
+        "operations": report.operations,
     }
 
 
@@ -164,6 +167,7 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
     if status["failures_tolerated"] is not None and status["health"] != "down":
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
+    lines += [f"       {line}" for line in status["operations"]]
     lines += _format_backup(status["backup"])
     return "\n".join([*lines, _format_semantics(status, unknown_releases)])
 

@@ -12,14 +12,16 @@ from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
+from respkv.admin.partitions import plan_split, show_partitions, wait_for_split
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
+from respkv.cluster.repair_status import REBUILDING
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
 SUBCOMMANDS = (
     "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",
-    "check", "shard",
+    "check", "partitions", "shard",
 )  # fmt: skip
 _CONNECT_SECONDS = 30.0  # how long a node that was just added may take to connect
 _RETRY_SECONDS = 0.1
@@ -75,8 +77,13 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
         "rebalance", parents=parents, help="move replicas to their positions on the hash ring"
     )
     rebalance.add_argument("--dry-run", action="store_true", help="only print the planned moves")
+    split = subcommands.add_parser(
+        "partitions", parents=parents, help="show the number of partitions, or double it"
+    )
+    split.add_argument("number", type=int, nargs="?", metavar="NUMBER", help="the number to reach")
+    split.add_argument("--dry-run", action="store_true", help="only check and print the plan")
     subcommands.add_parser(
-        "cancel", parents=[shared, confirming], help="cancel pending replica moves"
+        "cancel", parents=[shared, confirming], help="cancel pending replica moves and splits"
     )
     subcommands.add_parser("check", parents=[shared], help="diagnose problems and suggest remedies")
 
@@ -95,6 +102,8 @@ def run_subcommand(
         return _grow(target, show)
     if subcommand == "shard":
         return _shard(options, target, show)
+    if subcommand == "partitions":
+        return _partitions(options, target, show)
     if subcommand == "check":
         return _check(target, show)
     if subcommand == "rebalance" and options.dry_run:
@@ -108,6 +117,7 @@ def run_subcommand(
     if subcommand == "remove" and len(options.nodes) > 1:  # the target may be the first to exit
         target = _remaining_node(target, options.nodes)
     added: list[str] = []
+    cancelled = _cancelled(target.call_json("RESPKV.MEMBERS")) if subcommand == "cancel" else []
     for request, with_ids in zip(requests, resolved, strict=True):
         plan = {**_submit(target, deadline, with_ids, added, show), "warnings": warnings}
         membership = fetch_membership(target)
@@ -117,6 +127,8 @@ def run_subcommand(
         if len(requests) > 1:  # a later request may be refused
             show(f"committed: {subcommand} {request[1]}")
     _show_plan(plan, membership, show)
+    for line in cancelled + _automatic_split(plan):
+        show(line)
     if subcommand == "cancel" or options.no_wait:
         return plan
     if subcommand == "remove":
@@ -124,6 +136,54 @@ def run_subcommand(
     membership = wait_for_moves(target, deadline, show)
     show("done")
     return {**plan, "members": membership["members"]}
+
+
+def _partitions(
+    options: argparse.Namespace, target: Target, show: Callable[[str], None]
+) -> dict[str, Any]:
+    if options.number is None:
+        return show_partitions(target, show)
+    plan = plan_split(target, options.number)
+    for warning in plan["warnings"]:
+        print(f"warning: {warning}", file=sys.stderr)
+    present = plural(plan["partitions"], "partition")
+    change = f"{present} into {options.number}, one at a time; they cannot merge again"
+    if not plan["changes"]:
+        show(f"the cluster already has {present}")
+    elif options.dry_run:
+        show(f"would split {change}")
+    else:
+        deadline = time.monotonic() + options.timeout
+        submit_change(target, deadline, "PARTITIONS", str(options.number), show=show)
+        show(f"splitting {change}")
+        if not options.no_wait:
+            plan["partitions"] = wait_for_split(target, options.number, deadline, show)
+    return plan
+
+
+def _cancelled(membership: dict[str, Any]) -> list[str]:
+    """Describe what `cancel` does to the splits and repairs that run now."""
+    lines = [
+        f"stopped the repair of node {each['id']}: its countdown starts again, unless "
+        "cluster-repair-after is 0"
+        for each in membership.get("repairs", [])
+        if each["state"] == REBUILDING
+    ]
+    if membership.get("split"):
+        lines.append("cancelled the remaining splits; the finished ones stay")
+    return lines
+
+
+def _automatic_split(plan: dict[str, Any]) -> list[str]:
+    split = plan.get("split")
+    if not split:
+        return []
+    if not split["obstacle"]:
+        return [f"splitting {plural(split['from'], 'partition')} into {split['to']}"]
+    return [
+        f"the nodes could use more partitions, but none splits automatically: {split['obstacle']}",
+        f"to split them, run respkv cluster partitions {split['to']}",
+    ]
 
 
 def _submit(
@@ -264,6 +324,8 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     if not problems:
         nodes = plural(len(membership["members"]), "node")
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
+    for line in health.operations:
+        show(line)
     if health.failures_tolerated is not None and not membership["without_majority"]:
         show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
     critical_zones = membership.get("critical_zones", [])  # releases up to 0.2.0 lack the field
@@ -273,5 +335,6 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         "ok": not problems,
         "critical_zones": critical_zones,
         "problems": problems,
+        "operations": health.operations,
         "failures_tolerated": health.failures_tolerated,
     }

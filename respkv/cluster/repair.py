@@ -23,7 +23,8 @@ class NodeReport(NamedTuple):
     down_ms: dict[int, int]  # for how long it has not reached a peer
     sizes: dict[int, list[int]]  # by partition: the bytes of memory and disk that a copy needs
     room: list[int]  # the bytes left below `maxmemory`, and on the disk
-    split_obstacle: str
+    split_obstacle: str = ""
+    has_feed: bool = False
 
 
 class _HeldBack(Exception):

@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info_value, parse_partitions
+from respkv.cluster.repair_status import STATES
 from respkv.http.metrics.page import Page
 
 # Field of INFO -> metric type, name without the "respkv_" prefix, and help text.
@@ -31,6 +32,12 @@ OWN: Final = {
     "read_wait_seconds": ("counter", "read_wait_seconds_total", "Total latency of quorum reads"),
     "ready": ("gauge", "ready", "1 while the node serves clients"),
     "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
+    "cluster_partitions": ("gauge", "cluster_partitions", "Partitions of the whole cluster"),
+    "splits_left": ("gauge", "splits_left", "Planned splits that are unfinished"),
+    "split_keys": ("gauge", "split_keys", "Keys of the partition whose split the node leads"),
+    "split_keys_copied": ("gauge", "split_keys_copied", "Keys that this split has copied"),
+    "repair_countdown_seconds": ("gauge", "repair_countdown_seconds", "Time until the next repair"),
+    "repair_replicas_left": ("gauge", "repair_replicas_left", "Replicas that are being rebuilt"),
     "aof_current_size": ("gauge", "log_bytes", "Size of the WAL"),
     "cache_bytes": ("gauge", "cache_bytes", "Memory of the cached values that can be evicted"),
     "cache_limit_bytes": ("gauge", "cache_limit_bytes", "The value of cache-memory"),
@@ -117,6 +124,9 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
     for field, help_text in BACKUP_AGES.items():
         if float(fields.get(field, -1)) >= 0:
             page.add("gauge", field, fields[field], help_text)
+    for state in STATES:
+        if count := fields.get(f"repair_{state}_nodes"):
+            page.add("gauge", "respkv_repair_nodes", count, "Nodes by repair state", state=state)
     partitions = parse_partitions(info)
     leaderless = sum([row["leader"] == 0 for row in partitions])
     page.add(

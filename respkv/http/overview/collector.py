@@ -15,13 +15,14 @@ from redis.exceptions import ResponseError
 
 from respkv.admin.backup_status import backup_status
 from respkv.admin.health import cluster_problems, failures_tolerated
+from respkv.admin.operations import operation_lines, repairs_of
 from respkv.cluster.info_parser import (
     parse_cluster_nodes,
     parse_info,
     parse_info_value,
     parse_partitions,
 )
-from respkv.cluster.view import first_slot
+from respkv.cluster.repair_status import REPAIRED
 from respkv.http.backend.monitor import Monitor
 from respkv.http.overview.activity import Activity
 from respkv.http.overview.clock_offsets import Bounds, ClockOffsets
@@ -37,7 +38,7 @@ from respkv.http.overview.model import (
     TimeSeries,
 )
 from respkv.http.problems import is_denial
-from respkv.keyspace.slots import SLOTS
+from respkv.keyspace.slots import SLOTS, Layout
 
 PERIOD_SECONDS: Final = 1.0
 IDLE_PERIOD_SECONDS: Final = 5.0
@@ -97,7 +98,7 @@ class Collector:
         self._known: list[dict[str, Any]] = []  # the latest CLUSTER NODES reply
         self._kinds: dict[str, str] = {}  # command name -> "read" or "write"
         self._numbers: dict[int, str] = {}  # Raft member number -> node id
-        self._partitions = 0
+        self._layout = Layout(0)
         self._counters: dict[str, Activity] = {}  # of the previous poll, by node id
         self._asked = 0.0
         self._is_denied = False  # the latest poll had no login that may run INFO
@@ -215,8 +216,11 @@ class Collector:
     def _build_overview(
         self, members: list[dict[str, Any]], answers: dict[str, NodeInfo], asked: float
     ) -> Overview:
+        # A node that has missed a split, or is not a member yet, reports too few partitions.
+        newest = max(answers.values(), key=_partition_count, default=NodeInfo())
+        if count := _partition_count(newest):
+            self._layout = Layout(newest.number("cluster_initial_partitions") or count, count)
         for reported in answers.values():
-            self._partitions = reported.number("cluster_partitions") or self._partitions
             for name, value in reported.fields.items():
                 if name.startswith("node") and name[4:].isdigit():
                     parts = parse_info_value(value)
@@ -250,6 +254,7 @@ class Collector:
             state=state,
             reason=reason,
             problems=problems,
+            operations=operation_lines(infos.values(), addresses),
             failures_tolerated=failures_tolerated(infos) if self._known else 0,
             backup=cast(Backup, asdict(backup_status(infos.values()))),
             is_cluster=is_cluster,
@@ -303,7 +308,7 @@ class Collector:
                 )
             ]
         rows = []
-        for partition in range(self._partitions):
+        for partition, slots in enumerate(self._layout.slots):
             replicas = [
                 (row["term"], answer.leads(row), node_id, row)
                 for node_id, answer in answers.items()
@@ -321,11 +326,10 @@ class Collector:
                 for node_id, lag in sorted(lags.items())
                 if node_id != leader
             ]
-            end = first_slot(partition + 1, self._partitions) - 1
             rows.append(
                 PartitionRow(
                     partition=partition,
-                    slots=[(first_slot(partition, self._partitions), end)],
+                    slots=[(slots[0], slots[-1])],
                     leader=leader,
                     term=replicas[0][0] if replicas else 0,
                     followers=followers,
@@ -335,6 +339,10 @@ class Collector:
 
     def _name(self, number: int) -> str:
         return self._numbers.get(number, str(number))
+
+
+def _partition_count(info: NodeInfo) -> int:
+    return info.number("cluster_partitions")
 
 
 def _address(node: dict[str, Any]) -> tuple[str, int]:
@@ -418,7 +426,10 @@ def _state(
             return "down", f"{which}: some nodes cannot reach each other"
         return "down", f"{which}: an election is in progress"
     if unreachable:
-        return "degraded", f"{missing}. All keys are available, with reduced redundancy"
+        repairs = repairs_of([answer.fields for answer in answers.values()])
+        repaired = {each.id for each in repairs if each.state == REPAIRED}
+        level = "full" if all([row["up"] or row["id"] in repaired for row in nodes]) else "reduced"
+        return "degraded", f"{missing}. All keys are available, with {level} redundancy"
     if problems:
         return "degraded", problems[0]
     if len(nodes) == 1:

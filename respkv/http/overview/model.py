@@ -92,6 +92,7 @@ class Overview(TypedDict):
     state: str  # "ok", "degraded" (see `problems`) or "down" (a partition has no leader)
     reason: str
     problems: list[str]  # per node: unreachable, alarms, broken links
+    operations: list[str]  # the countdown or progress of each repair, and of splits
     failures_tolerated: int | None  # additional node failures; None if not reported
     backup: Backup
     is_cluster: bool

@@ -74,7 +74,7 @@ MoveRow = TypedDict(
 class Members(TypedDict):
     """The members, joining nodes and replica moves of the cluster.
 
-    `copies` is the replication factor. `is_settled` is true if no replica is moving and no node
+    `copies` is the replication factor. `is_settled` is true if nothing moves or splits and no node
     is leaving. The response to a change that lowers fault tolerance has `warnings`.
     """
 
@@ -211,7 +211,8 @@ def _merged(reports: list[dict[str, Any]]) -> Members:
     moves = {int(number): move for each in reports for number, move in each["moves"].items()}
     moves.pop(METADATA, None)
     return Members(
-        is_settled=not newest["moving"] and all([row["duty"] != LEAVING for row in members]),
+        is_settled=not (newest["moving"] or newest.get("split"))
+        and all([row["duty"] != LEAVING for row in members]),
         copies=newest["copies"],
         moving=newest["moving"],
         members=members,
@@ -346,7 +347,7 @@ async def move_copy(
 
 @router.delete("/moves", responses=_change_responses())
 async def cancel_moves(request: Request, response: Response) -> Members:
-    """Cancel all replica moves. Drained and leaving nodes become active again."""
+    """Cancel all replica moves and splits. Drained and leaving nodes become active again."""
     return await _submit(request, response, "CANCEL")
 
 

@@ -37,6 +37,7 @@ async def status(request: Request) -> dict[str, Any]:
         "state": latest["state"],
         "reason": latest["reason"],
         "problems": latest["problems"],
+        "operations": latest["operations"],
         "failures_tolerated": latest["failures_tolerated"],
         "backup": latest["backup"],
         "nodes": len(latest["nodes"]),

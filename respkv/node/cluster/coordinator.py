@@ -676,6 +676,7 @@ class ClusterCoordinator:
         return {
             **self.health.info_fields(),
             **repair_fields(self.metadata.repair.statuses().values()),
+            "split_target": self.topology.wanted_partitions,
             "splits_left": self.topology.wanted_partitions - self.topology.partitions,
             "split_keys": keys,
             "split_keys_copied": copied,

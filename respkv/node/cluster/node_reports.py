@@ -69,14 +69,16 @@ class NodeReports:
             -1 if is_full else volume.fs.free_bytes(volume.directory),
         ]
         down_ms = {at: self.unchanged_ms(at) for at, peer in view.nodes.items() if not peer.up}
-        return NodeReport(down_ms, sizes, room, obstacle)
+        has_feed = any([each.keyspace.has_feed for each in self._partitions.replicas.values()])
+        return NodeReport(down_ms, sizes, room, obstacle, has_feed)
 
 
 def _decoded(reply: bytes) -> NodeReport:
-    down_ms, sizes, room, obstacle, *_ = json.loads(reply)
+    down_ms, sizes, room, obstacle, has_feed, *_ = json.loads(reply)
     return NodeReport(
         {int(number): ms for number, ms in down_ms.items()},
         {int(partition): size for partition, size in sizes.items()},
         room,
         obstacle,
+        has_feed,
     )

@@ -98,8 +98,8 @@ def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
     up = {cluster.view.own_number, *cluster.view.reachable_peers()}
     no_quorum = missing_quorum(cluster.topology, [parent, METADATA], up)
     return {
+        "partitions": cluster.topology.partitions,
         "to": cluster.topology.wanted_partitions,
-        "partition": parent,
         "keys": keys,
         "keys_copied": copied,
         "obstacle": cluster.splits.obstacle or no_quorum,

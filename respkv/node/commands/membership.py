@@ -25,6 +25,7 @@ from respkv.errors import BadSyntax, ClusterDisabled, CommandError
 from respkv.keyspace.slots import slot_of
 from respkv.network.listener import check_can_listen
 from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.cluster.split_request import check_split
 from respkv.node.cluster.status import members_status, rebalance_plan, replacement_status
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.commands.cluster import cluster_of
@@ -126,7 +127,10 @@ def _submit_admin_request(
         else:  # just after bootstrap, or during an election
             session.node.call_later(LEADER_POLL_SECONDS, lambda: submit(attempts - 1))
 
-    submit(LEADER_ATTEMPTS)
+    if argv[0] == b"PARTITIONS":
+        check_split(cluster, argv[1:], answered, lambda: submit(LEADER_ATTEMPTS))
+    else:
+        submit(LEADER_ATTEMPTS)
     return LATER
 
 
@@ -137,7 +141,7 @@ def orders(session: Connection, argv: Argv) -> Any:
     """Report members, joining nodes and moves as JSON, or run a subcommand that changes them.
 
     Subcommands: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE,
-    CANCEL. PLAN shows what REBALANCE would do, and PREVIEW subcommand arguments... how a change
+    PARTITIONS number [CHECK], CANCEL. PLAN shows what REBALANCE would do, and PREVIEW subcommand arguments... how a change
     would lower fault tolerance.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:

@@ -69,6 +69,11 @@ export function problemCard({ problems, reason }) {
   return others.length > 0 && h("ul", { class: "notice degraded", "aria-label": "Problems", "data-id": "problems" }, others.map((problem) => h("li", null, shortened(problem))));
 }
 
+/** Return the countdown or progress of repairs and splits. */
+export function operationCard({ operations }) {
+  return operations.length > 0 && h("ul", { class: "notice", "aria-label": "Repairs and splits", "data-id": "operations" }, operations.map((line) => h("li", null, shortened(line))));
+}
+
 // --- tiles: each function returns a figure, its severity, and an explanation -------------------------
 
 function tolerance({ state, failures_tolerated: failures }) {

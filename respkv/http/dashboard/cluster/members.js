@@ -158,12 +158,13 @@ function moveRow(move) {
 export function movesCard() {
   if (!members || members.is_settled) return null;
   const done = total - members.moving;
-  const text = members.moving ? `${done} of ${plural(total, "partition")} done` : "Deleting the old replicas";
+  const split = !members.moving && live.overview.operations.find((line) => line.startsWith("splitting"));
+  const text = members.moving ? `${done} of ${plural(total, "partition")} done` : split || "Deleting the old replicas";
   return h(
     "section",
     { class: "card moves", "data-id": "moves" },
-    h("header", null, h("h2", null, "Moving replicas"), h("button", { type: "button", onclick: stop }, "Stop")),
-    h("progress", { "aria-label": "Partitions moved", max: total || 1, value: total ? done : 1 }),
+    h("header", null, h("h2", null, split ? "Splitting partitions" : "Moving replicas"), h("button", { type: "button", onclick: stop }, "Stop")),
+    !split && h("progress", { "aria-label": "Partitions moved", max: total || 1, value: total ? done : 1 }),
     h("p", { class: "hint", role: "status" }, text),
     h("ul", null, members.moves.map(moveRow)),
   );

@@ -7,12 +7,12 @@ import { live, shortened } from "../lib/live.js";
 import { chip, column, table } from "../lib/parts.js";
 import { chartSection, fetchHistory } from "./charts.js";
 import { devPanel } from "./dev.js";
-import { hero, problemCard, tiles } from "./health.js";
+import { hero, operationCard, problemCard, tiles } from "./health.js";
 import { drawRing } from "./ring.js";
 
 export const title = "Overview";
 
-let ring = null; // the response of /cluster/ring, refetched when the members change
+let ring = null; // the response of /cluster/ring, refetched when members or partitions change
 let ringOf = "";
 let owner = null; // the result of the latest key lookup
 
@@ -32,6 +32,7 @@ export function update(main) {
     hero(),
     overview.is_dev && devPanel(),
     problemCard(overview),
+    operationCard(overview),
     tiles(overview),
     chartSection(redraw),
     eventCard(overview),
@@ -42,7 +43,7 @@ export function update(main) {
 // --- the ring ------------------------------------------------------------------------------------
 
 async function askRing(main) {
-  const of = live.nodes.map((node) => node.id).join();
+  const of = [live.overview.partitions.length, ...live.nodes.map((node) => node.id)].join();
   if (ringOf === of) return;
   ringOf = of;
   const page = main.firstChild;
