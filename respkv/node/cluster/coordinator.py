@@ -353,12 +353,10 @@ class ClusterCoordinator:
         self.view.replication_factor = min(self.topology.replication_factor, len(members))
         count = self.topology.partitions  # the view may know of one more
         self.partitions.grow(count)
-        voters, self.view.preferred[:count] = self.topology.placement()
+        self.view.voters[:count], self.view.preferred[:count] = self.topology.placement()
         for partition, shown in enumerate(self.view.shown[:count]):
             if shown not in members:
                 self.view.show(partition, self.view.preferred[partition])
-            if partition not in self.partitions.replicas:
-                self.view.voters[partition] = voters[partition]
 
     def _semantics_raised(self) -> None:
         self.partitions.use_semantics()
