@@ -105,7 +105,8 @@ def _leaderless(overview: Overview) -> set[int]:
     found = {row["partition"] for row in overview["partitions"] if row["leader"] is None}
     if len(found) == len(overview["partitions"]):
         raise unavailable("No partition has a reachable leader")
-    return found
+    # With all nodes up, the overview has caught a split or a brief election.
+    return set() if all([node["up"] for node in overview["nodes"]]) else found
 
 
 @router.post("/details")

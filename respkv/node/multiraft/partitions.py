@@ -225,7 +225,8 @@ class Partitions:
 
     def deliver_early_vote(self, child: int) -> None:
         """Spare a new child an election timeout, if its candidate was ahead of this node."""
-        if (request := self._early_votes.pop(child, None)) is not None:
+        request = self._early_votes.pop(child, None)
+        if request is not None and request.term > self.view.terms[child]:  # else it has won
             self.replicas[child].step(request)
 
     # --- running -----------------------------------------------------------------------------
