@@ -111,3 +111,23 @@ def test_without_room_for_tombstones_counters_are_refused(monkeypatch: pytest.Mo
     assert sum(map(len, state.dump())) < 3 * forgotten.BUCKET_BYTES_MAX
     assert all(state.may_have_run(client, 1) for client in clients)
     assert not state.may_have_run(b"new", NOW)
+
+
+@pytest.mark.parametrize("side", [0, 1])
+def test_the_sides_of_a_split_change_their_records_independently(keyspace, side):
+    for client in ("a", "ann/b", "c"):
+        run(keyspace, f"RESPKV.ONCE {client} 1.1 INCR n")
+    before, unsplit, sides = (
+        state_digest(keyspace),
+        reloaded(keyspace),
+        [keyspace, reloaded(keyspace)],
+    )
+    sides[1].requests = keyspace.requests.copy()
+    for each in (sides[side], unsplit):
+        each.begin_entry(1, 2, NOW_MS + KEPT_MS + 1)
+        assert [run(each, f"RESPKV.ONCE c 1.{step} INCR n") for step in (1, 2, 2)] == [3, 4, 4]
+        assert run(each, "RESPKV.ONCE a 2 INCR n") == 5
+        run(each, "RESPKV.SWEEP 10")
+        assert run(each, "RESPKV.ONCE ann/b 1.1 INCR n") == b"ONCEEXPIRED"
+    assert state_digest(reloaded(sides[side])) == state_digest(unsplit)
+    assert state_digest(reloaded(sides[1 - side])) == before
