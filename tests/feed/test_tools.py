@@ -10,9 +10,11 @@ import pytest
 
 from tests.backup.deployment import Deployment
 from tests.backup.tools import run, succeed
+from tests.cluster.split.splits import shard, split
 from tests.feed.test_stream import check_permissions
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.pages import examples
@@ -195,3 +197,29 @@ def test_event_source_can_reconnect_during_an_outage(tmp_path):
         assert response.status_code == 200
         assert response.headers["content-type"].startswith("text/event-stream")
         assert "\nretry: " in response.text
+
+
+def test_running_readers_follow_sharding_and_its_splits(redis_programs, tmp_path):
+    keys = list("abcdef")
+    with (
+        LocalReplicated(tmp_path, count=1) as nodes,
+        Source(VALKEY, tmp_path / "copy") as copy,
+        HttpServer(nodes.nodes[0].port) as server,
+        server.client() as http,
+    ):
+        data = Deployment(*nodes.nodes)
+        feed(data, "on")
+        with following(data, copy.url), http.stream("GET", "/feed") as response:
+            events = messages(response)
+            stored = next(events)["id"]
+            data.run(*[("SET", key, "1") for key in keys])
+            shard(nodes)
+            split(nodes, 4)
+            data.run(*[("INCR", key) for key in keys])
+            live = [each["data"] for each in islice(events, 12)]
+        assert_equal(data, copy.data, VALKEY)
+        tail = run("feed", "tail", "--from", stored, "--count", 12, "--json", "--port", data.port)
+        for lines in (live, tail.out.splitlines()):
+            by_key = sorted(map(json.loads, lines), key=lambda each: each["key"])
+            assert [each["event"] for each in by_key] == ["set", "incrby"] * 6
+        assert [each["keep"] for each in feed(data, "on")["streams"]] == [250_000] * 4

@@ -17,4 +17,10 @@ BUGS = [
         [("keyspace.has_feed = keyspace.feed.keep > 0", "pass")],
         simulation=_FEED,
     ),
+    PlantedBug(
+        "the child of a split has no feed",
+        "keyspace/snapshots/split.py",
+        [("child.feed, child.has_feed = feed, keyspace.has_feed", "pass")],
+        simulation=_FEED,
+    ),
 ]
