@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from respkv.config import Config
-from respkv.keyspace.slots import SLOTS, Layout
+from respkv.keyspace.slots import Layout
 from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
@@ -71,11 +71,6 @@ def announced_node(node_id: str, config: Config) -> NodeInfo:
         config["client-listener"].announced,
         tls_port,
     )
-
-
-def first_slot(partition: int, partitions: int) -> int:
-    """Return a partition's first slot; its last one is just before the next partition's first."""
-    return partition * SLOTS // partitions
 
 
 class ClusterView:

@@ -93,6 +93,8 @@ def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
             local_cluster.nodes = [second, third]
             local_cluster.wait_ready()
             local_cluster.nodes = [lost, second, third]
+            wait_until(lambda: "too few nodes" in str(http.get("/status")["operations"]))
+            wait_until(lambda: 'respkv_repair_nodes{state="held"} 1' in http.text("/metrics"))
             answers = []
 
             def is_replaced() -> bool:

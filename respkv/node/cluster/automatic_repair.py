@@ -26,6 +26,7 @@ logger = logging.getLogger("respkv")
 FINDINGS: Final = b"REPAIR-FINDINGS"  # from the leader: `RepairPlan.down_ms` and `reasons` as JSON
 INTERVAL_MS: Final = 1_000  # between plans; also the age at which reports are outdated
 FINDINGS_LIFETIME_MS: Final = 5_000
+QUIET_MS: Final = 1_000  # a shorter absence is not logged, as when nodes start
 STABLE_MS_MAX: Final = 60_000  # a node that returns must stay reachable this long
 
 
@@ -168,6 +169,8 @@ class AutomaticRepair:
     def _log(self, statuses: dict[int, RepairStatus]) -> None:
         before, self._logged = self._logged, {}
         for number, status in statuses.items():
+            if status.state in (COUNTDOWN, HELD) and self.reports.unchanged_ms(number) < QUIET_MS:
+                continue
             self._logged[number] = (status.state, status.replicas_left, status.reason)
             if self._logged[number] != before.get(number):
                 level = logging.WARNING if status.state == REBUILDING else logging.INFO

@@ -148,6 +148,7 @@ def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
         local_cluster.wait_ready()
         refused = cluster_cli(first, "copies", "2")
         assert "is unreachable. Start that node, or use" in refused.stderr
+        assert f"{address(lost)}: repair " in cluster_cli(second, "status").stdout
         local_cluster.nodes.remove(lost)
         removed = cluster_cli(first, "remove", address(lost))
         assert removed.returncode == 0, removed.stderr

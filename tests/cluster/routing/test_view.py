@@ -9,7 +9,6 @@ from respkv.cluster.view import (
     ClusterView,
     NodeInfo,
     announced_node,
-    first_slot,
 )
 from respkv.config import read_config
 from respkv.keyspace.slots import SLOTS
@@ -28,7 +27,7 @@ def test_partitions_are_contiguous_and_cover_every_slot(partitions: int) -> None
     view = three_nodes(partitions)
     assert len(view.partition_of_slot) == SLOTS
     for slot, partition in enumerate(view.partition_of_slot):
-        assert first_slot(partition, partitions) <= slot < first_slot(partition + 1, partitions)
+        assert partition * SLOTS // partitions <= slot < (partition + 1) * SLOTS // partitions
     sizes = [view.partition_of_slot.count(partition) for partition in {0, partitions - 1}]
     assert max(sizes) - min(sizes) <= 1
 
@@ -286,10 +285,7 @@ def test_before_bootstrap_a_node_knows_only_itself_and_serves_nothing() -> None:
 def test_slots_are_shared_out_evenly_and_found_again() -> None:
     for partitions in (16, 32, 64, 256, 1024):
         of_slot = ClusterView(1, partitions, 3).partition_of_slot
-        ranges = [
-            range(first_slot(number, partitions), first_slot(number + 1, partitions))
-            for number in range(partitions)
-        ]
+        ranges = ClusterView(1, partitions, 3).layout.slots
         assert [slot for slots in ranges for slot in slots] == list(range(SLOTS))
         assert {len(slots) for slots in ranges} == {SLOTS // partitions}
         assert all(slot in ranges[of_slot[slot]] for slot in range(0, SLOTS, 7))
