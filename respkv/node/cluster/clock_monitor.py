@@ -1,5 +1,6 @@
 """Compares the wall clocks of a cluster's nodes: finds cluster time, and reports clock skew."""
 
+from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -21,6 +22,7 @@ POLL_INTERVAL_MS: Final = 1_000
 RETRY_INTERVAL_MS: Final = 200  # while there is no reading from a connected node
 READING_LIFETIME_MS: Final = 3_000
 JUMP_LIFETIME_MS: Final = 5_000  # by then every leader has logged a jump of cluster time
+PROMPT_READINGS_MAX: Final = 8  # more are compared once a tick, instead of after each reply
 ALARM_DELAY_MS: Final = 2_000  # clocks that are set together are read up to an interval apart
 
 
@@ -95,7 +97,8 @@ class ClockMonitor:
                         cluster_ms - middle_ms if cluster_ms else None,
                         before_jump_ms - middle_ms if before_jump_ms else None,
                     )
-        self._compare()
+        if len(self._readings) <= PROMPT_READINGS_MAX:
+            self._compare()
 
     def _compare(self) -> None:
         view, time = self._view, self._time
@@ -108,11 +111,7 @@ class ClockMonitor:
         own = Reading(now_ms, 0, self._clock.now_ms() - now_ms)
         readings = {view.own_number: own, **self._readings}
         quorum = view.expected_nodes() // 2 + 1
-        confirmed = [
-            reading
-            for reading in readings.values()
-            if sum(map(reading.agrees_with, readings.values())) >= quorum
-        ]
+        confirmed = _confirmed(list(readings.values()), quorum)
         best = min(confirmed, key=lambda reading: reading.error_ms, default=None)
         if best is not None:
             self._agree(best.wall_ms, best is own, now_ms)
@@ -154,7 +153,7 @@ class ClockMonitor:
         skewed = [
             f"the clock of {self._name(number)} is {_difference(reading, best or own)}"
             for number, reading in sorted(readings.items())
-            if reading not in confirmed and not reading.agrees_with(best or own)
+            if not reading.agrees_with(best or own) and reading not in confirmed
         ]
         if not skewed:
             return ""
@@ -180,6 +179,19 @@ class ClockMonitor:
             self._skewed_since_ms = now_ms
         elif now_ms - self._skewed_since_ms >= ALARM_DELAY_MS:
             self._alarms.set(ALARM, skew)
+
+
+def _confirmed(readings: list[Reading], quorum: int) -> list[Reading]:
+    """Return the readings that agree with `quorum` of them, without comparing all pairs."""
+    earliest = sorted([each.wall_ms - each.error_ms - SKEW_MAX_MS for each in readings])
+    latest = sorted([each.wall_ms + each.error_ms + SKEW_MAX_MS for each in readings])
+    confirmed = []
+    for each in readings:
+        not_ahead = bisect_right(earliest, each.wall_ms + each.error_ms)
+        behind = bisect_left(latest, each.wall_ms - each.error_ms)
+        if not_ahead - behind >= quorum:
+            confirmed.append(each)
+    return confirmed
 
 
 def _difference(reading: Reading, reference: Reading) -> str:
