@@ -16,6 +16,7 @@ from tests.harness.ports import listening_port
 from tests.harness.process import Process
 
 START_SECONDS = 300  # allows for recovery from a large log
+RUN_SECONDS_MAX = 0.3  # a longer wait for one node would make its suspended peers start elections
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _CPU_CLOCK = 2  # clock of utime + stime in nanoseconds; /proc has only 10 ms ticks
 _PR_SET_PDEATHSIG = 1
@@ -88,12 +89,29 @@ class MeasuredProcess(Process):
         """
         pid, before = self.process.pid, -1.0
         while True:
-            is_running = _read_proc(pid, "stat").rpartition(")")[2].startswith((" R", " D"))
+            is_running = _is_running(pid)
             seconds = time.clock_gettime(~pid << 3 | _CPU_CLOCK)
             if not is_running and seconds == before:
                 return seconds
             before = seconds
             time.sleep(0.0001)
+
+    def run_until_idle(self) -> float:
+        """Resume the server, and suspend it once all its processes sleep; return their CPU time."""
+        pids, deadline = self._processes(), time.monotonic() + RUN_SECONDS_MAX
+        began = seconds = sum(map(_cpu_seconds, pids))
+        self.process.send_signal(signal.SIGCONT)
+        while time.monotonic() < deadline:
+            time.sleep(0.0002)
+            if not any(map(_is_running, pids)):
+                before, seconds = seconds, sum(map(_cpu_seconds, pids))
+                if seconds == before:
+                    break
+        self.process.send_signal(signal.SIGSTOP)
+        if not self.is_running:
+            raise RuntimeError(f"the server has exited:\n{self.log_end()}")
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        return sum(map(_cpu_seconds, pids)) - began
 
     def memory_bytes(self) -> int:
         """Return the memory of the server and its children; shared pages count once (Pss)."""
@@ -180,6 +198,10 @@ def _read_proc(pid: int, name: str) -> str:
         return Path(f"/proc/{pid}/{name}").read_text()
     except OSError:
         return ""
+
+
+def _is_running(pid: int) -> bool:
+    return _read_proc(pid, "stat").rpartition(")")[2].startswith((" R", " D"))
 
 
 def _sum_of(text: str, fields: list[str]) -> int:

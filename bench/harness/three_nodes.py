@@ -21,7 +21,7 @@ NODES = 3
 READY_SECONDS = 60
 # Leaders must be stable this long: they move back one at a time, half a second apart
 SETTLED_SECONDS = 1.2
-TAGS = 96  # spread evenly over the slots
+TAGS = 96  # the load is even only if this is a multiple of the number of partitions
 SLOTS = 16_384
 
 
@@ -91,7 +91,6 @@ class RespNodes(Nodes):
     """Base class of the deployments that speak RESP."""
 
     needs_wait = False  # whether a write is replicated only once WAIT has replied
-    tag_count = TAGS  # the load is even only if this is a multiple of the number of partitions
 
     def slot_leaders(self) -> list[int]:
         """Return the port that accepts writes for each slot."""
@@ -101,7 +100,7 @@ class RespNodes(Nodes):
         """Return a PORT:TAG,... argument of `load` for each node that leads a slot."""
         leaders = self.slot_leaders()
         tags: dict[int, list[str]] = {node.port: [] for node in self.nodes if node.port in leaders}
-        for tag in even_tags(self.tag_count):
+        for tag in even_tags():
             tags[leaders[slot_of(tag.encode())]].append(tag)
         return [f"{port}:{','.join(led)}" for port, led in tags.items()]
 
