@@ -10,13 +10,14 @@ import argparse
 import random
 from collections import Counter
 
+from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
 from respkv.keyspace.slots import slot_of
 from respkv.simulation.machine import Machine
 from tests.harness.simulated import SimulatedCluster
 
 WRITES_PER_NODE = 16
-BURSTS = 10
-IDLE_SECONDS = 3
+BURSTS = 4
+IDLE_SECONDS = 2
 
 
 def count_traffic(machine: Machine, sent: Counter[str]) -> None:
@@ -24,6 +25,11 @@ def count_traffic(machine: Machine, sent: Counter[str]) -> None:
 
     def counting_carry(number, messages):
         sent.update(frames=1, messages=len(messages))
+        appends = sum(
+            isinstance(each, Message) and each.kind in (APPEND, APPEND_REPLY)
+            for _, each in messages
+        )
+        sent.update({"appends and replies": appends, "frames with those": int(appends > 0)})
         carry(number, messages)
 
     def counting_announce(number, announcement):
@@ -83,7 +89,7 @@ def measure(count: int) -> dict[str, str]:
         sent.clear()
         before, writes = entries(cluster), write(cluster)
         sent["entries"] = entries(cluster) - before
-        for name in ("entries", "messages", "frames"):
+        for name in ("entries", "appends and replies", "frames with those"):
             figures[f"{name} per write"] = f"{sent[name] / writes:.2f}"
         announcement = cluster.nodes[0].machine.member.network.announcement
         figures["bytes to each peer when the topology changes"] = str(len(announcement))

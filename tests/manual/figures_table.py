@@ -20,7 +20,6 @@ from typing import Any, Final, NamedTuple
 
 from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE, WORKLOAD_NAMES
 from bench.report import COMPILED, ETCD, PURE, REDIS, VALKEY
-from bench.write_scaling import CLIENTS_PER_NODE, NODE_COUNTS, PIPELINES
 from tests.manual.generated import ROOT, replace_between
 
 PAGE: Final = ROOT / "docs" / "performance.md"
@@ -95,20 +94,6 @@ def _three_nodes(figure: str) -> list[Cell]:
 
 def _element(kind: str) -> list[Cell]:
     return _compared("elements", f"memory of an element: {kind}, 1,000,000")
-
-
-def _write_scaling(nodes: int, pipeline: int) -> list[Cell]:
-    """Return the CPU time and the derived rate of a cluster, and of replicated mode."""
-    clients = f"{CLIENTS_PER_NODE * nodes} clients -P {pipeline}"
-    cases = (
-        ("the busiest node", f"cluster of {nodes} nodes"),
-        ("the leader", "3 replicated nodes"),
-    )
-    return [
-        Cell("write-scaling", f"{figure}, {deployment}, {clients}")
-        for node, deployment in cases
-        for figure in (f"CPU per SET on {node}", "derived SET rate with a core for each node")
-    ]
 
 
 def _failover(fault: str) -> list[Cell]:
@@ -239,23 +224,6 @@ TABLES: Final = {
         ("standalone, 10,000,000 keys", "respkv"),
         {
             "`restore`, s": [Cell("large-backup", f"restore of {_TEN_MILLION}")],
-        },
-    ),
-    "write-scaling": Table(
-        SIZING,
-        (
-            "cluster size and load",
-            "cluster: µs per SET on the busiest node",
-            "cluster: SETs/s, derived",
-            "3 replicated nodes: µs per SET on the leader",
-            "replicated: SETs/s, derived",
-        ),
-        {
-            f"{nodes} nodes, {CLIENTS_PER_NODE * nodes} clients, pipeline of {pipeline}": _write_scaling(
-                nodes, pipeline
-            )
-            for pipeline in PIPELINES
-            for nodes in NODE_COUNTS
         },
     ),
     "other": Table(

@@ -6,7 +6,7 @@ BUGS = [
     PlantedBug(
         "clock: node trusts its own without a quorum",
         "node/cluster/clock_monitor.py",
-        [("readings.values())) >= quorum", "readings.values())) >= 1")],
+        [("not_ahead - behind >= quorum", "not_ahead - behind >= 1")],
         profile="clocks",
     ),
     PlantedBug(

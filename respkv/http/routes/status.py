@@ -105,8 +105,8 @@ async def cluster(request: Request) -> dict[str, Any]:
 async def ring(request: Request) -> dict[str, Any]:
     """Return the hash ring: the positions of partitions and of each node's virtual nodes.
 
-    Positions run clockwise from 0 to 1. A partition is placed on the next nodes after its own
-    position, skipping nodes that already have their share of replicas.
+    Positions run clockwise from 0 to 1. A partition is first led by the next node after its own
+    position, skipping nodes that already lead their share.
     """
     latest = await _latest(request)
     collector: Collector = request.app.state.collector

@@ -20,10 +20,10 @@ from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
 from respkv.node.cluster.automatic_repair import AutomaticRepair
+from respkv.node.cluster.automatic_splits import AutomaticSplits
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
-from respkv.node.split.automatic import AutomaticSplits
 from respkv.replica.replica import Replica
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.run import Argv
@@ -90,7 +90,7 @@ class MetadataGroup:
         self._learn = learn
         self._joining_nodes = joining_nodes
         self._membership = membership
-        self._automatic_splits = AutomaticSplits(partitions, config, membership)
+        self._automatic_splits = AutomaticSplits(partitions, config, membership, repair.reports)
         self._reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
         self._checked_version = -1  # a topology version that the reports do not change
         self._requests: list[_AdminRequest] = []
@@ -115,6 +115,7 @@ class MetadataGroup:
         if replica is None:
             return
         if replica.serving and replica.is_settled and not replica.lost_state:
+            self._automatic_splits.tick(self.topology)
             if self._has_work():
                 self._propose_changes(replica)
         elif self._requests and not replica.leads:

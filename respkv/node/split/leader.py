@@ -11,7 +11,6 @@ from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.reply_order import PartitionClient
-from respkv.node.split.automatic import FEED_IS_ON
 from respkv.replica.core.base import internal_command
 from respkv.replica.prefetch import PrefetchWait
 from respkv.replica.replica import Replica
@@ -20,6 +19,7 @@ from respkv.storage.prefetch import Probe
 
 logger = logging.getLogger("respkv")
 
+FEED_IS_ON: Final = "the change feed is on, and its readers may not follow a split"
 STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
 REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this

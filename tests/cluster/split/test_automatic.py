@@ -57,3 +57,15 @@ def test_nothing_splits_by_itself_while_the_feed_is_on(is_on_before):
         wait_until(lambda: cluster.nodes[1].machine.booted)
         cluster.wait_settled()
         assert (partitions_at(cluster.nodes[0]), len(cluster.leaders())) == (2, 2)
+
+
+def test_a_metadata_leader_without_replicas_knows_that_the_feed_is_on():
+    with SimulatedCluster("--cluster-replication-factor", "1", count=1) as cluster:
+        turn_feed_on(cluster)
+        second_id = add_node(cluster)["new"]
+        first = cluster.nodes[0]
+        for partition in "01":  # one of them is on its way already
+            first.call("RESPKV.MEMBERS", "MOVE", partition, second_id)
+        wait_until(lambda: not first.machine.partitions)
+        cluster.advance(1)
+        assert "feed" in add_node(cluster)["split"]["obstacle"]

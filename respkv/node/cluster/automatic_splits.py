@@ -4,26 +4,47 @@ import logging
 from typing import Any, Final
 
 from respkv.cluster.initial_cluster import RING_PLACEMENT, Member
+from respkv.cluster.repair import NodeReport
 from respkv.cluster.ring import partitions_for
 from respkv.cluster.topology import Topology
 from respkv.config import Config
 from respkv.keyspace.snapshots.split import split_obstacle
+from respkv.node.cluster.node_reports import NodeReports
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.partitions import Partitions
+from respkv.node.split.leader import FEED_IS_ON
 from respkv.semantics import SPLIT_SEMANTICS
 
 logger = logging.getLogger("respkv")
 
-FEED_IS_ON: Final = "the change feed is on, and its readers may not follow a split"
+POLL_TICKS: Final = 10
 
 
 class AutomaticSplits:
     """Plans and stops the splits that no operator has requested."""
 
-    def __init__(self, partitions: Partitions, config: Config, membership: Membership) -> None:
+    def __init__(
+        self, partitions: Partitions, config: Config, membership: Membership, reports: NodeReports
+    ) -> None:
         self._partitions = partitions
         self._config = config
         self._membership = membership
+        self._reports = reports
+        self._collected: dict[int, NodeReport] = {}
+        self._ticks = 0
+
+    def tick(self, topology: Topology) -> None:
+        """Ask the other nodes about the feed and imports, if the local replicas may not tell."""
+        is_needed = topology.is_next_split_automatic or not self._partitions.replicas
+        if not is_needed or self._partitions.view.semantics < SPLIT_SEMANTICS:
+            self._collected, self._ticks = {}, 0
+            return
+        if self._ticks % POLL_TICKS == 0:
+            self._reports.collect(self._store)
+        self._ticks += 1
+
+    def _store(self, reports: dict[int, NodeReport]) -> None:
+        self._collected = reports
 
     def add(self, topology: Topology, member: Member) -> dict[str, Any]:
         """Add a node. If partitions are too few, return the reply's field `split`.
@@ -53,7 +74,8 @@ class AutomaticSplits:
             topology.stop_splits()
 
     def _has_feed(self) -> bool:
-        return any([each.keyspace.has_feed for each in self._partitions.replicas.values()])
+        local = [each.keyspace.has_feed for each in self._partitions.replicas.values()]
+        return any(local + [each.has_feed for each in self._collected.values()])
 
     def _obstacle(self) -> str:
         if self._is_count_set():
@@ -62,8 +84,8 @@ class AutomaticSplits:
             return "respkv cluster upgrade has not been run"
         if self._has_feed():
             return FEED_IS_ON
-        replicas = self._partitions.replicas.values()
-        return max([split_obstacle(each.keyspace) for each in replicas], default="")
+        local = [split_obstacle(each.keyspace) for each in self._partitions.replicas.values()]
+        return max(local + [each.split_obstacle for each in self._collected.values()], default="")
 
     def _is_count_set(self) -> bool:
         initial = self._membership.initial_cluster
