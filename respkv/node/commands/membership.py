@@ -141,8 +141,8 @@ def orders(session: Connection, argv: Argv) -> Any:
     """Report members, joining nodes and moves as JSON, or run a subcommand that changes them.
 
     Subcommands: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE,
-    PARTITIONS number [CHECK], CANCEL. PLAN shows what REBALANCE would do, and PREVIEW subcommand arguments... how a change
-    would lower fault tolerance.
+    PARTITIONS number [CHECK], SHARD [CHECK], CANCEL. PLAN shows what REBALANCE would do, and PREVIEW
+    subcommand arguments... how a change would lower fault tolerance.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
         return json.dumps(rebalance_plan(_bootstrapped_cluster(session))).encode()
@@ -162,8 +162,8 @@ def orders(session: Connection, argv: Argv) -> Any:
 def _shard(session: Connection, options: Argv) -> Any:
     if session.node.cluster is None:
         raise CommandError(b"ERR a standalone server cannot shard: run respkv cluster grow first")
-    sharding = _bootstrapped_cluster(session).sharding
-    if options:
+    cluster = _bootstrapped_cluster(session)
+    if [word.upper() for word in options] not in ([], [b"CHECK"]):
         raise BadSyntax
 
     def answered(reply: Reply) -> None:
@@ -171,7 +171,10 @@ def _shard(session: Connection, options: Argv) -> Any:
         session.node.call_soon(session.resume)
 
     session.wait()
-    sharding.request(answered)
+    if options:
+        cluster.sharding.check(cluster.topology, answered)
+    else:
+        cluster.sharding.request(answered)
     return LATER
 
 
