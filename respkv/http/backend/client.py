@@ -14,7 +14,7 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
-from respkv.cluster.scan_cursor import EXTENDED, decode_cursor
+from respkv.commands.common.scan_cursor import EXTENDED, decode_cursor
 from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged
 from respkv.errors import CommandError
 from respkv.http.backend.connection import (

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Body, Query, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-from respkv.cluster.scan_cursor import cursor_after, decode_cursor
+from respkv.commands.common.scan_cursor import cursor_after, decode_cursor
 from respkv.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.http.codec.values import from_base64, text_or_base64
 from respkv.http.overview.model import Overview

@@ -10,9 +10,9 @@ from functools import partial
 from typing import Final
 
 from respkv.cluster.redirect import redirect
-from respkv.cluster.scan_cursor import EXTENDED
 from respkv.cluster.view import ClusterView
 from respkv.commands.arguments import int64_or_none
+from respkv.commands.common.scan_cursor import EXTENDED
 from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import BLOCKING, SCRIPT, WRITE, Command, resolve, resolve_logged
 from respkv.config import Config

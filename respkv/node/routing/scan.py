@@ -8,8 +8,8 @@ from collections import deque
 from typing import Any, Final
 from zlib import crc32
 
-from respkv.cluster.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
 from respkv.cluster.view import ClusterView
+from respkv.commands.common.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
 from respkv.keyspace.slots import SLOTS, Layout
 from respkv.replica.replica import Replica
 from respkv.semantics import LEADER_RPC_SEMANTICS, SPLIT_SEMANTICS

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.cluster.scan_cursor import ScanCursor, decode_cursor
+from respkv.commands.common.scan_cursor import ScanCursor, decode_cursor
 from respkv.keyspace.slots import Layout
 from tests.cluster.split.splits import partitions_at, request_split, split
 from tests.cluster.split.test_split import UPPER, one_partition

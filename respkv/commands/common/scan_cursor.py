@@ -1,4 +1,4 @@
-"""The cursors of SCAN in cluster mode; see "SCAN covers a fixed set of slots" in DESIGN.md."""
+"""SCAN cursors in cluster mode; see "SCAN covers a fixed set of slots" in cluster/DESIGN.md."""
 
 from typing import Final, NamedTuple
 
