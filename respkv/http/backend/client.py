@@ -46,6 +46,7 @@ from respkv.remote.slot_map import Address
 RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
 PAUSE_SECONDS: Final = 0.05
 GROUP_COMMANDS_MAX: Final = 1_000  # of a pipeline, sent at once
+_ALL_KEYS: Final = (b"DBSIZE", b"KEYS", b"SCAN")
 _FROM_THE_START: Final = 1 << 40  # a scan position beyond the end of any partition
 
 # Raised by `Nodes.ask_node` if the node is unreachable or replies with an error.
@@ -258,6 +259,8 @@ class Nodes:
                     (replies[at],) = await self._deliver([commands[at]], [sent[at]], False, False)
                     if isinstance(replies[at], Problem):
                         return answered + replies[:done] + [not_sent()] * (len(replies) - done)
+                if not is_atomic:
+                    await self._reject_partial(commands[:done], replies)
                 answered += replies[:done]
                 if done == len(replies):
                     return answered
@@ -268,6 +271,14 @@ class Nodes:
                     await _pause(deadline, unavailable(_reason_of(refusal)))
         except Problem as problem:
             return answered + [problem] * len(commands)
+
+    async def _reject_partial(self, commands: list[Argv], replies: list[Any]) -> None:
+        """Replace replies about all keys if `cluster shard` has run, which no MOVED would show."""
+        for at, argv in enumerate(commands):
+            if argv[0].upper() in _ALL_KEYS and not isinstance(replies[at], ResponseError):
+                await self.topology.refresh(self.pool)
+                if self.topology.is_cluster:
+                    replies[at] = unavailable("The nodes have just changed to cluster mode")
 
     async def _is_from_node(self, address: Address, argv: Argv, error: ResponseError) -> bool:
         """Return False if an error that describes the node's state may come from a script.

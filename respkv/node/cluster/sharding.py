@@ -74,7 +74,7 @@ class Sharding:
                 "databases": {},
             }
             if not node.in_cluster_mode:
-                fields["obstacle"] = self.obstacle() if has_quorum else NO_QUORUM
+                fields["obstacle"] = self._obstacle() if has_quorum else NO_QUORUM
                 fields["databases"] = self._other_databases()
             answered(json.dumps(fields | counts).encode())
 
@@ -85,7 +85,7 @@ class Sharding:
         databases = enumerate(self._node.replica.keyspace.databases)
         return {str(db): each.size() for db, each in databases if db and each.size()}
 
-    def obstacle(self) -> str:
+    def _obstacle(self) -> str:
         """Return why this node in replicated mode would refuse the request; empty if it would not."""
         keyspace = self._node.replica.keyspace
         if obstacle := self._deployment_obstacle():
@@ -118,7 +118,7 @@ class Sharding:
         node = self._node
         if node.in_cluster_mode:
             answered(OK)
-        elif obstacle := self.obstacle():
+        elif obstacle := self._obstacle():
             answered(refusal(obstacle))
         else:
             self._requests.append(answered)
@@ -143,7 +143,7 @@ class Sharding:
         elif not replica.serving or waited_ms > TIMEOUT_MS:
             self._end(CommandError(OUTCOME_UNKNOWN))
         elif 0 < self._serial <= replica.proposals.done_serial:
-            self._end(refusal(self.obstacle() or "the leader was busy: try again"))
+            self._end(refusal(self._obstacle() or "the leader was busy: try again"))
         else:
             is_drained = not any([isinstance(each, Session) for each in replica.waiting_clients()])
             if not self._serial and (is_drained or waited_ms > DRAIN_MS):

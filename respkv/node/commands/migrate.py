@@ -15,8 +15,9 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.dump_restore import dump
 from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.routing import spans_slots
 from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
-from respkv.errors import BadSyntax, CommandError, Moved
+from respkv.errors import BadSyntax, CommandError, CrossSlot, Moved
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.slots import slot_of
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
@@ -288,6 +289,8 @@ class MigrationTask:
         node, slot = self._session.node, slot_of(self._options.keys[0])
         deadline_ms = node.runtime.monotonic_ms() + node.config["cluster-hold-ms"]
         while isinstance(router := node.router, ClusterRouter):
+            if self._db or spans_slots(self._options.keys):  # it began before `cluster shard`
+                raise CrossSlot
             replica = router.replica_of(slot)
             if replica is not None and replica.takes_commands:
                 self._replica = replica

@@ -275,6 +275,7 @@ class ClusterRouter:
     def adopt(self, connection: Session, watches: list[Watched]) -> None:
         """Take over an idle client from the only replica of replicated mode."""
         reply_order = self._reply_order(connection)
+        reply_order.masters = frozenset([self.view.own_number])  # which had all keys so far
         reply_order.watches = watches
         reply_order.watched_slots = {slot_of(watched[1]) for watched in watches}
         self._partition_client(connection, reply_order, 0).written_index = connection.written_index

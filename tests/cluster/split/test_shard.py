@@ -124,6 +124,7 @@ def test_connected_clients_get_right_answers_or_are_redirected():
         assert watcher.pipeline("MULTI", "INCR a", "EXEC")[-1] is None
         assert str(crossing.call("EXEC")).startswith("EXECABORT")
         assert str(blocked.reply()) == f"MOVED 12291 127.0.0.1:{leader.port}"
+        assert str(blocked.call("DBSIZE")).startswith("CLUSTERDOWN")
         assert at_leader.result()[::2] == list(range(1, 13))
         done = [each for each in at_follower.result()[::2] if not str(each).startswith("MOVED")]
         assert 0 < len(done) < 12
