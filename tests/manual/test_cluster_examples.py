@@ -185,3 +185,6 @@ def test_a_standalone_server_becomes_replicated_as_the_manual_says(operator: Ope
     operator.run(create_secrets)
     operator.follow("scaling.md", "From standalone to replicated")
     operator.expect_nodes(3)
+    operator.follow("scaling.md", "From replicated to cluster mode")
+    status = json.loads(operator.run("respkv cluster status --json --host 10.0.0.1"))
+    assert len(status["partitions"]) == 8
