@@ -99,6 +99,7 @@ MUST_HAPPEN = (
     "script messages published",
     "marks read",
     "marks listed",
+    "conversions to cluster mode",
     "splits",
     "splits aborted",
     "splits replayed",

@@ -18,7 +18,7 @@ from tests.simulation.model.node import SimulatedNode
 from tests.simulation.model.poison_entries import PoisonEntryFaults
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import misplaced_files
-from tests.simulation.model.splits import Splits, may_split
+from tests.simulation.model.splits import Splits, has_splits
 from tests.simulation.model.wrong_clocks import DeadlineChecks
 from tests.simulation.workloads.blocking import BLOCKING_CLIENTS, BlockingWorkload
 from tests.simulation.workloads.clients import CallSource, SimulatedClient
@@ -55,15 +55,17 @@ class Cluster(Machines[SimulatedNode]):
         shapes = shapes or (FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES)
         self.size, partitions, self.databases = shapes[world.rng.below(len(shapes))]
         super().__init__(world, self.size + spares)
-        self.with_splits = is_shape_free and partitions > 1 and may_split(seed)
-        self.set_layout(
-            Layout(world.between(1, partitions // 2) if self.with_splits else partitions)
-        )
+        self.starts_replicated = self.databases > 1
+        self.with_splits = is_shape_free and has_splits(seed, self.starts_replicated)
+        self.set_layout(Layout(partitions))
+        if self.with_splits:
+            self.databases = 1  # those that clients use
+            self.set_layout(Layout(world.between(1, max(1, partitions // 2))))
         self.splits = Splits(self)
         self.invariants = Invariants(self)
         self.workload = Workload(self.world)
         self.workload.databases = self.databases
-        if partitions > 1:
+        if partitions > 1 or self.with_splits:
             self.workload.families *= 2
         self.faults = Faults(self, calm)
         numbers = range(1, self.size + spares + 1)

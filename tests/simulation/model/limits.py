@@ -1,7 +1,9 @@
 """Lowers limits of the product, so that a one-minute run reaches them."""
 
+from respkv.cluster import topology
 from respkv.consensus import raft
 from respkv.keyspace.cache import value_records
+from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.node.split import leader
 from respkv.replica.core import execution, writes
 from respkv.replica.protocol import snapshot_transfer
@@ -23,6 +25,7 @@ class Limits:
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
         self.attached_elements = ATTACHED_ELEMENTS
+        self.partitions = PARTITIONS_MAX
         self.split_keys = SPLIT_KEYS
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
@@ -34,4 +37,5 @@ class Limits:
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
         vars(leader)["STEP_KEYS"] = self.split_keys
+        vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

@@ -59,8 +59,6 @@ class SimulatedNode(Machine):
                 cluster.size
             ),
             "cluster-partitions": f"{cluster.layout.initial}",
-            "cluster-enabled": "yes" if cluster.databases == 1 else "no",
-            "databases": f"{cluster.databases}",
             "read-consistency": "lease" if cluster.faults.leases else "readindex",
         }
         super().__init__(cluster, number, options)
@@ -87,13 +85,16 @@ class SimulatedNode(Machine):
 
     def reset(self) -> None:
         """Set up a new process, with per-node limits that must not affect the replicated state."""
+        is_replicated = self.simulation.starts_replicated  # the last process may have sharded
+        self.config.set("cluster-enabled", "no" if is_replicated else "yes", "simulation")
+        self.config.set("databases", "2" if is_replicated else "1", "simulation")
         super().reset()
         self.process = Process()
         self.notifier = RecordingNotifier(self.simulation)
         self._forwarded: set[tuple[int, int, int]] = set()
         self.node.environment.configure(lambda _: self.id * 2 - 2)
         self.node.environment.refuses_huge = False
-        self.node.environment.in_cluster = self.simulation.databases == 1
+        self.node.environment.in_cluster = not is_replicated
 
     def _boot(self) -> None:
         self.simulation.faults.booting(self)

@@ -19,9 +19,9 @@ BETWEEN_REQUESTS_MS = (200, 4_000)
 CANCELS = 30  # per mille of the logged steps
 
 
-def may_split(seed: int) -> bool:
-    """Return whether a seed splits, if its cluster can. Seven is coprime to the other cycles."""
-    return seed % 7 < 4
+def has_splits(seed: int, is_replicated: bool) -> bool:
+    """Return whether a seed splits; replicated mode shards first. 7 divides no other cycle."""
+    return seed % 7 < (1 if is_replicated else 4)
 
 
 class Splits:
@@ -38,6 +38,7 @@ class Splits:
         world = self._world
         self._strikes = (0, 150, 400)[world.rng.below(3)]
         self._cluster.faults.limits.split_keys = (1, 2, 8)[world.rng.below(3)]
+        self._cluster.faults.limits.partitions = PARTITIONS
         world.after(world.between(*FIRST_REQUEST_MS) * MILLISECOND, self._request)
 
     def _request(self) -> None:
@@ -48,8 +49,12 @@ class Splits:
 
     def _submit(self, order: list[bytes]) -> None:
         node = self._cluster.faults.any_node()
-        if node.booted and not node.paused:
+        if not node.booted or node.paused:
+            return
+        if node.node.in_cluster_mode:
             node.handle(lambda: node.member.metadata.submit(order, lambda _: None))
+        else:
+            node.handle(lambda: node.member.sharding.request(lambda _: None))
 
     def check_ended(self) -> None:
         """Check that every node knows of every split, and that none is unfinished."""
@@ -62,7 +67,8 @@ class Splits:
         for node in cluster.nodes.values():
             if node.booted and node.number in topology.members:
                 is_copying = any([each.keyspace.split.halves for each in node.replicas()])
-                if is_copying or node.member.view.partitions != cluster.partitions:
+                is_unsharded = bool(self._applied) and not node.node.in_cluster_mode
+                if is_copying or is_unsharded or node.member.view.partitions != cluster.partitions:
                     raise Violation(f"after healing a split is unfinished on node {node.id}")
 
     # --- critical moments ----------------------------------------------------------------------
@@ -73,12 +79,13 @@ class Splits:
         world.count("split steps")
         if not self._cluster.faults.over and world.happens(CANCELS):
             world.after(0, lambda: self._submit([b"CANCEL"]))
-        if step == b"FINISH" or world.happens(100):
+        if step in (b"FINISH", b"SHARD") or world.happens(100):
             self._may_strike(node, 3)
 
     def finished(self, node: "SimulatedNode", parent: Replica, entry: Entry) -> None:
         """Record a split that a replica has applied, and possibly strike before the child is saved."""
         cluster, count = self._cluster, parent.keyspace.split.partitions
+        self._world.count("conversions to cluster mode", count == 1 and not self._applied)
         if count > cluster.partitions:
             self._world.count("splits")
             self._world.count("splits finished by a later leader", parent.raft.term > entry.term)
