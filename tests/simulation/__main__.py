@@ -23,6 +23,7 @@ def main() -> int:
     parser.add_argument("--profile", choices=PROFILES, help="only the seeds that have this one")
     parser.add_argument("--share", choices=SHARES, help="only the seeds that have this as well")
     parser.add_argument("--splits", action="store_true", help="only the seeds that split")
+    parser.add_argument("--repairs", action="store_true", help="only the seeds that repair")
     arguments = parser.parse_args()
     seeds = [
         seed
@@ -30,6 +31,7 @@ def main() -> int:
         if arguments.profile in (None, profile_of(seed))
         and arguments.share in (None, share_of(seed))
         and (not arguments.splits or Cluster(seed).with_splits)
+        and (not arguments.repairs or Cluster(seed).with_repairs)
     ]
     started = time.monotonic()
     totals = add_up(Cluster, seeds, arguments)

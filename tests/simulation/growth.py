@@ -13,6 +13,7 @@ SHOWN = (
         "nodes removed",
         "replicas moved",
         "splits",
+        "repairs",
         "leaders",
     ),
     *("snapshots installed", "ok", "failed", "unknown"),

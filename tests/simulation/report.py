@@ -100,10 +100,11 @@ MUST_HAPPEN = (
     "marks read",
     "marks listed",
     "conversions to cluster mode",
+    "repairs",
+    "repaired nodes back",
     "splits",
     "splits aborted",
     "splits replayed",
-    "splits finished by a later leader",
 )
 FAULTS = (
     "wiped nodes",

@@ -17,6 +17,7 @@ from tests.simulation.model.limits import Limits
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.model.poison_entries import PoisonEntryFaults
 from tests.simulation.model.process import Process
+from tests.simulation.model.repairs import Repairs
 from tests.simulation.model.saved_states import misplaced_files
 from tests.simulation.model.splits import Splits, has_splits
 from tests.simulation.model.wrong_clocks import DeadlineChecks
@@ -61,7 +62,8 @@ class Cluster(Machines[SimulatedNode]):
         if self.with_splits:
             self.databases = 1  # those that clients use
             self.set_layout(Layout(world.between(1, max(1, partitions // 2))))
-        self.splits = Splits(self)
+        self.with_repairs = is_shape_free and self.databases == 1 and self.size + spares > 3
+        self.splits, self.repairs = Splits(self), Repairs(self)
         self.invariants = Invariants(self)
         self.workload = Workload(self.world)
         self.workload.databases = self.databases
@@ -129,7 +131,8 @@ class Cluster(Machines[SimulatedNode]):
             if connection is not None and connection.node is node:
                 self.world.after(MILLISECOND, connection.break_off)
         super().node_died(node, power_loss)
-        self.world.after(self.faults.restart_delay(), lambda: self.restart(node))
+        delay = self.repairs.outages.pop(node.id, 0) or self.faults.restart_delay()
+        self.world.after(delay, lambda: self.restart(node))
 
     def retired(self, node: SimulatedNode) -> None:
         """Hook: a node was removed from the cluster and has exited."""
@@ -157,6 +160,8 @@ class Cluster(Machines[SimulatedNode]):
     def _start(self) -> None:
         if self.with_splits:
             self.splits.start()
+        if self.with_repairs:
+            self.repairs.start()
         self.faults.limits.apply()
         self.faults.start()
         for node in self.nodes.values():
@@ -168,6 +173,8 @@ class Cluster(Machines[SimulatedNode]):
         for node in self.nodes.values():
             node.count_events()
         self.splits.check_ended()
+        if self.with_repairs:
+            self.repairs.check_ended()
         self._check_healed()
         self._check_files()
         self.invariants.check_durability()
@@ -216,6 +223,8 @@ class Cluster(Machines[SimulatedNode]):
 
     def _check_fresh_writes(self) -> None:
         """Check that every partition accepts a write, even after a leader stops permanently."""
+        for node in self.nodes.values():  # the final checks need leaders that stay
+            node.config.set("cluster-repair-after", "0", "simulation")
         if not any(node.is_lost for node in self.nodes.values()):
             leader = max(self.nodes.values(), key=lambda node: len(node.led))
             leader.stopped = True

@@ -105,6 +105,7 @@ class SimulatedNode(Machine):
         self.simulation.invariants.check_bootstrap(self)
         super()._join()
         self.storage.on_digest = self._check_digest
+        self.simulation.repairs.watch(self)
 
     def crash(self, power_loss: bool) -> None:
         """Add this process's counters to the totals, and crash it."""

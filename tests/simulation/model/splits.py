@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
 
 PARTITIONS = 4  # in the end
-FIRST_REQUEST_MS = (4_000, 16_000)
+FIRST_REQUEST_MS = (3_000, 12_000)
 BETWEEN_REQUESTS_MS = (200, 4_000)
 CANCELS = 30  # per mille of the logged steps
 
@@ -36,7 +36,7 @@ class Splits:
     def start(self) -> None:
         """Schedule the requests."""
         world = self._world
-        self._strikes = (0, 150, 400)[world.rng.below(3)]
+        self._strikes = (100, 300, 600)[world.rng.below(3)]
         self._cluster.faults.limits.split_keys = (1, 2, 8)[world.rng.below(3)]
         self._cluster.faults.limits.partitions = PARTITIONS
         world.after(world.between(*FIRST_REQUEST_MS) * MILLISECOND, self._request)
