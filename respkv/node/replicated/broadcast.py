@@ -148,7 +148,8 @@ class Broadcaster:
     def stop(self) -> None:
         """Leave commands and new messages to cluster mode."""
         pubsub = self._node.pubsub
-        self._calls.run = pubsub.changed = lambda *_: None
+        self._calls.run = lambda *_: None
+        pubsub.changed = lambda *_: None
         pubsub.in_order, pubsub.remote_subscribers = None, RemoteSubscribers()
         self.sequencer.send_unordered()
         self._partitions.release_held()
