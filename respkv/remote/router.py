@@ -122,7 +122,8 @@ class Router:
                 listed = client.call_text("CLUSTER", "NODES")
                 self.is_cluster_mode = True
                 with suppress(Refused):  # replicated mode lists its nodes too
-                    self.is_cluster_mode = "cluster" in client.call("HELLO", "2")
+                    (hello,) = client.pipeline([("HELLO", "2")])
+                    self.is_cluster_mode = "cluster" in hello
             except Refused as refusal:
                 if not is_cluster_disabled(refusal):
                     raise

@@ -183,18 +183,23 @@ def _spares(_, names):
     return [name for name in names if name.startswith("spare-") or name.endswith(".new")]
 
 
-def test_a_server_is_followed_as_it_grows_into_replicated_mode(target, url, tmp_path):
+def test_a_server_is_followed_as_it_grows_into_a_cluster(target, url, tmp_path):
     with ServerProcess(tmp_path / "data") as server, Follow(url, server.port) as follow:
         source = Deployment(server)
         source.run("SET key alone")
         moment = quiet_moment()
         assert run("cluster", "grow", "--port", server.port).status == 0
         source.run("SET key grown")
+        grown = quiet_moment()
+        source.call("RESPKV.MEMBERS", "SHARD")
+        wait_until(lambda: b"cluster_partitions:2" in source.call("INFO", "everything"))
+        source.run("APPEND key +sharded")
         follow.stop()
     (generation,) = succeed("backup", "list", url)["generations"]
-    assert generation["mode"] == "replicated"
+    assert (generation["mode"], generation["partitions"]) == ("cluster", 2)
     assert restored_value(target, url, "--at", moment) == b"alone"
-    assert restored_value(target, url) == b"grown"
+    assert restored_value(target, url, "--at", grown) == b"grown"
+    assert restored_value(target, url) == b"grown+sharded"
 
 
 def test_after_a_clock_correction_times_and_deadlines_follow_the_new_clock(target, url, tmp_path):

@@ -1,6 +1,7 @@
 """The tools, with a cluster that splits its partitions while they run or before."""
 
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import pytest
 
@@ -9,6 +10,8 @@ from respkv.backup.history.cut import cut_at_end
 from respkv.backup.history.replay import replay
 from respkv.backup.history.survivors import history_of_directories
 from respkv.cli.wal import wal
+from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.log.snapshot import SnapshotName
 from respkv.migration.server import ALL_SLOTS
 from respkv.migration.target import deployment as importing
 from respkv.migration.target.batches import Batches
@@ -98,7 +101,13 @@ def test_no_tool_writes_by_an_outdated_layout(source, url, tmp_path):
             assert "upgrade" in str(node.call("RESPKV.IMPORT", "SEEK", "0", "shard", "", "new"))
             with pytest.raises(ToolError, match="is splitting"):
                 fence.begin("")
-        request_split(cluster, 4)  # it waits for that run, as for one that was killed
+            fence.abort()
+        # The second of these splits waits for a run that stays open, as one that was killed.
+        version = node.call("RESPKV.RESTORE", "VERSION", "{a}")
+        node.pipeline(
+            ("RESPKV.MEMBERS", "PARTITIONS", "4"),
+            ("RESPKV.RESTORE", "BEGIN", "{a}", "killed", version, ""),
+        )
         assert "is splitting" in fail(*import_)
         wait_until(lambda: "a restore is unfinished" in node.log_text())
         restore_into(node, url)
@@ -118,16 +127,16 @@ def copy_directory(node, destination):
     return str(destination)
 
 
-def values_in(directory):
-    """Return the values of `KEYS` in a directory, each of which must come once."""
+def values_in(*paths):
+    """Return the values of `KEYS` in directories, with any duplicates, and the warnings."""
     items = []
     with ExitStack() as resources:
-        history = history_of_directories([directory], False, resources)
+        history = history_of_directories(list(paths), False, resources)
         warnings = replay(
             history, cut_at_end(history), lambda at, _: items.extend(at.database.iter_items())
         )
-    assert history.warnings + warnings == []
-    return [int(value) for key in KEYS for name, value, _ in items if name == key.encode()]
+    values = [int(value) for key in KEYS for name, value, _ in items if name == key.encode()]
+    return values, history.warnings + warnings
 
 
 def test_a_directory_is_whole_at_each_step_of_a_split(tmp_path):
@@ -149,5 +158,13 @@ def test_a_directory_is_whole_at_each_step_of_a_split(tmp_path):
                 copies[step, "written"] = copy_directory(node, tmp_path / str(len(copies))), values
     assert any(step[-1] == (True, 1) for step in copies), "no child was unsaved"
     for directory, values in copies.values():
-        assert values_in(directory) == values
+        assert values_in(directory) == (values, [])
         assert wal(["salvage", directory]) == 0
+
+    # A parent from before the split must not bring back the old values of a saved child.
+    (stale, old), *_, (newest, _) = copies.values()
+    (child,) = [
+        at for at in Path(newest).glob("checkpoint-*") if SnapshotName(at.name).partition == 1
+    ]
+    for key, before, value in zip(KEYS, old, values_in(stale, str(child))[0], strict=True):
+        assert (value > before) == (slot_of(key.encode()) >= SLOTS // 2)
