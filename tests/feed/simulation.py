@@ -40,7 +40,7 @@ class ListReader:
 
     def __init__(self, world: World, number: int, layout: Layout) -> None:
         self._world = world
-        self._slot = world.rng.below(SLOTS)
+        self._slot = world.rng.below(SLOTS) if number else layout.slots[0][-1]  # the first to move
         self._key = b"feed%d{%b}" % (number, tag_of(self._slot))
         self._layout = layout  # as far as FEEDSPLIT has told
         self._partition = self._owner()

@@ -4,6 +4,7 @@ import pytest
 import redis
 
 from respkv.admin.feed import NOW, OLDEST, Cursor, parse_events, parse_status
+from respkv.keyspace.types.feed import Feed
 from tests.cluster.split.splits import partitions_at, request_split, shard, split, wait_for_split
 from tests.cluster.split.test_split import UPPER, fill, one_partition
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
@@ -84,6 +85,15 @@ def test_a_cursor_keeps_the_order_of_a_key_over_splits_and_a_restart(cluster):
     assert [each._replace(memory_bytes=0) for each in streams(node)[1]] == before
     assert sum(each.keep for each in before) == 1_000_000
     assert read_all(node, stored) == read_all(node, OLDEST) == ["set", "incrby", "del"]
+
+
+def test_a_halved_retention_is_reached_gradually():
+    feed, lengths = Feed(), []
+    for keep in [8] * 9 + [4] * 5:
+        feed.keep = keep
+        feed.append(1, 0, b"set", b"k")
+        lengths.append(feed.stream.length)
+    assert lengths[8:] == [8, 7, 6, 5, 4, 4]
 
 
 def test_a_list_from_before_the_feed_was_on_fails_too(cluster):

@@ -23,4 +23,10 @@ BUGS = [
         [("child.feed, child.has_feed = feed, keyspace.has_feed", "pass")],
         simulation=_FEED,
     ),
+    PlantedBug(
+        "an automatic split overlooks a new feed",
+        "node/split/leader.py",
+        [("self._is_automatic and replica.keyspace.has_feed", "False")],
+        test="tests/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
+    ),
 ]
