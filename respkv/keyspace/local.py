@@ -26,7 +26,6 @@ class NodeEnvironment:
         self.command_stats: CommandStats = command_stats  # calls by this node's clients
         self.limits: Limits = Limits()
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
-        self.slots_per_partition: int = 0  # 0 except in cluster mode
         self.layout: Layout | None = None  # as far as the node knows; only in cluster mode
         # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
         self.cross_slot: list[dict[str, int]] = []

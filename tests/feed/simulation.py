@@ -8,8 +8,8 @@ The length of a list must equal the one computed from its events.
 from typing import Any
 
 from respkv.errors import CommandError
-from respkv.keyspace.feed_streams import stream_name
 from respkv.keyspace.slots import SLOTS, Layout, tag_of
+from respkv.keyspace.snapshots.feed_streams import stream_name
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation

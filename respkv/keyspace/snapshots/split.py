@@ -2,10 +2,10 @@
 
 from respkv.errors import SlotMoved
 from respkv.keyspace.database import Database
-from respkv.keyspace.feed_streams import name_obstacle, rename_feed, split_feed
 from respkv.keyspace.halves import Half, Halves
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
+from respkv.keyspace.snapshots.feed_streams import name_obstacle, rename_feed, split_feed
 from respkv.keyspace.snapshots.state import inherited_chunks, load_state
 from respkv.storage.damage import RecordDamaged
 

@@ -10,7 +10,7 @@ from respkv.keyspace.strings.packed import pack_items, unpack_items
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream import load as load_stream
 
-FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `feed_streams.py`
+FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `snapshots/feed_streams.py`
 # Events about a whole database. Their key is empty, and prefixes do not apply to them.
 FLUSHED: Final = b"flushdb"
 SWAPPED: Final = b"swapdb"

@@ -18,7 +18,7 @@ from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.slots import PARTITIONS_MAX, SLOTS
+from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.session import Session
 from respkv.node.clients.wait_aof import FSYNC
@@ -180,7 +180,6 @@ class Partitions:
         """Serve in cluster mode from now on."""
         for replica in self.replicas.values():
             replica.is_routed = True
-        self._node.environment.slots_per_partition = SLOTS // self.view.partitions
         self._node.environment.layout = self.view.layout
         self.router = ClusterRouter(
             self.view, self.replicas, self.calls, self._users, self._libraries,

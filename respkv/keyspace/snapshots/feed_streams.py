@@ -1,4 +1,4 @@
-"""The names of the change feed's streams, and what a split does to them; see DESIGN.md."""
+"""The names of the change feed's streams, and what a split does to them."""
 
 from typing import Final
 
