@@ -85,6 +85,9 @@ class Sender:
     def write_then_read(self, node: object, after_ms: int) -> None:
         """Do nothing: this client has no writes to read back."""
 
+    def hurry(self, node: object) -> None:
+        """Do nothing: this client keeps its pace."""
+
     def opened(self) -> None:
         """Hook: a new connection was opened."""
 

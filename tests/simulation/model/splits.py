@@ -74,13 +74,15 @@ class Splits:
     # --- critical moments ----------------------------------------------------------------------
 
     def step_logged(self, node: "SimulatedNode", step: bytes) -> None:
-        """Possibly cancel the split, or strike while its last step is uncommitted."""
+        """Possibly cancel the split, or aim faults and commands at an uncommitted step."""
         world = self._world
         world.count("split steps")
         if not self._cluster.faults.over and world.happens(CANCELS):
             world.after(0, lambda: self._submit([b"CANCEL"]))
         if step in (b"FINISH", b"SHARD") or world.happens(100):
             self._may_strike(node, 3)
+            for client in self._cluster.clients:
+                world.after(world.between(0, 3 * MILLISECOND), partial(client.hurry, node))
 
     def finished(self, node: "SimulatedNode", parent: Replica, entry: Entry) -> None:
         """Record a split that a replica has applied, and possibly strike before the child is saved."""

@@ -99,6 +99,12 @@ class SimulatedClient:
         ):
             self._send_burst(connection, workload.write_then_read(self, after_ms))
 
+    def hurry(self, node: "SimulatedNode") -> None:
+        """If idle, send the next burst now, to this node."""
+        if not (self._waiting or self._unsent or self.swap):
+            self._node_id = node.id
+            self._next()
+
     def give_up(self, connection: SimulatedConnection, call: Observed) -> None:
         """Close the connection of a blocking call, and immediately reconnect to the same node."""
         if connection is self.connection and connection.open and not call.answered:
