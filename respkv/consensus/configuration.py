@@ -18,11 +18,13 @@ class Configuration:
         learners: list[int],
         replacements: str = "",
         outgoing: list[int] | None = None,
+        origin: list[int] | None = None,
     ) -> None:
         self.voters = voters
         self.learners = learners
         self.replacements = replacements
         self.outgoing = outgoing or []
+        self.origin = origin or []  # term and index of another group's entry that created this one
 
     def electorates(self) -> list[list[int]]:
         """Return the voter sets that must each reach a majority: two during joint consensus."""
@@ -41,6 +43,8 @@ class Configuration:
         }
         if self.outgoing:  # omitted when empty: an older release may not know the field
             fields["outgoing"] = self.outgoing
+        if self.origin:
+            fields["origin"] = self.origin
         return json.dumps(fields, separators=(",", ":")).encode()
 
     def may_become(self, other: "Configuration") -> bool:
@@ -73,7 +77,8 @@ def decode_configuration(payload: bytes) -> Configuration:
         voters = [int(number) for number in fields["voters"]]
         learners = [int(number) for number in fields["learners"]]
         outgoing = [int(number) for number in fields.get("outgoing", [])]
-        return Configuration(voters, learners, str(fields["replacements"]), outgoing)
+        origin = [int(number) for number in fields.get("origin", [])]
+        return Configuration(voters, learners, str(fields["replacements"]), outgoing, origin)
     except (KeyError, TypeError) as error:
         raise ValueError(f"not a configuration: {error!r}") from None
 

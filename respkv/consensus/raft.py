@@ -184,6 +184,11 @@ class Raft:
         """Set this member's election timeout; members of a group may use different ones."""
         self._timer.set_timeout(ticks)
 
+    def learn_committed(self, term: int, index: int) -> None:
+        """Commit up to an entry that is known to be committed, if the log has it."""
+        if self.term_at(index) == term:
+            self._commit_to(index)
+
     def protect_committed(self, term: int, index: int) -> None:
         """Forbid truncating up to an entry that this member saw committed before its restart.
 

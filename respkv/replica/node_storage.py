@@ -44,6 +44,8 @@ class NodeStorage:
         self.on_digest: Callable[[int, int, str], None] = lambda *_: None
         # Whether a child could still need this partition's log to get its first state.
         self.is_log_needed: Callable[[int], bool] = lambda _: False
+        # Whether one on this node does, so that neither a snapshot nor a move may discard that log.
+        self.has_dependent_child: Callable[[int], bool] = lambda _: False
         self._reserved: dict[int, FileSet] = {}
         self._has_new_format = False
 

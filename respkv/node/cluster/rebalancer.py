@@ -59,7 +59,7 @@ class Rebalancer:
         """Open and delete local replicas as the topology requires."""
         own = self._view.own_number
         for partition, placement in topology.placements.items():
-            if partition in self._busy:
+            if partition in self._busy or self._runtime.storage.has_dependent_child(partition):
                 continue
             replica = self._partitions.groups.get(partition)
             if replica is None and placement.holds(own):

@@ -40,6 +40,7 @@ class Children:
         self._deletion = Job(node.runtime)
         node.environment.child_backing = self._backing
         node.runtime.storage.is_log_needed = self._is_log_needed
+        node.runtime.storage.has_dependent_child = self._has_dependent_child
         partitions.on_split = self._parent_split
 
     def tick(self) -> None:
@@ -51,6 +52,9 @@ class Children:
                     checkpointer.save(lambda _: None, is_urgent=True)
             elif not (child.is_diverged or self._will_inherit(child.partition)):
                 child.mark_diverged()
+            elif (parent := self._source_of(child)) is not None:  # its leader may lack the entries
+                parent.raft.learn_committed(*child.raft.configuration_at(INHERITED_INDEX).origin)
+                parent.log_writer.touch(parent)
         for number, file_set in self._file_sets.items():
             has_owner = number in self._partitions.replicas
             if file_set.obsolete and not (has_owner or self._deletion.is_running):
@@ -76,6 +80,23 @@ class Children:
         unsaved = [*self._starting, *[child.partition for child in self._unsaved()]]
         unsaved += range(self._topology().partitions, self._view.partitions)
         return partition in map(self._view.layout.parent_of, unsaved)
+
+    def _has_dependent_child(self, partition: int) -> bool:
+        """A child may hold committed entries that the other reachable voters lack."""
+        with_entries = [each for each in self._unsaved() if each.raft.last_index > INHERITED_INDEX]
+        sources = [self._source_of(each) for each in with_entries]
+        return partition in [each.partition for each in sources if each is not None]
+
+    def _source_of(self, child: Replica) -> Replica | None:
+        """Return the parent, if it can replay the split from its own log without a leader."""
+        parent = self._partitions.replicas.get(self._view.layout.parent_of(child.partition))
+        origin = child.raft.configuration_at(INHERITED_INDEX).origin
+        if parent is None or not origin or child.is_diverged or parent.is_diverged:
+            return None
+        raft, (term, index) = parent.raft, origin
+        awaits_void = any([by > max(index, raft.commit_index) for by in raft.voids.values()])
+        is_stuck = awaits_void or raft.halted_before or parent.refusals.all_writes
+        return parent if raft.term_at(index) == term and not is_stuck else None
 
     def _will_inherit(self, number: int) -> bool:
         parent = self._partitions.replicas.get(self._view.layout.parent_of(number))
@@ -109,14 +130,14 @@ class Children:
             return
         self._starting[keyspace.split.partition] = keyspace
         parent.raft.broadcast_commit()  # the child's election needs a second replica
-        start = partial(self._start, keyspace, parent)
+        start = partial(self._start, keyspace, parent, [parent.applied_term, parent.applied_index])
         if checkpointer.job.is_running:  # it ends now, and may have frozen values of the child
             checkpointer.job.when_ended.append(start)
             checkpointer.job.wake()
         else:
             self._node.call_soon(start)
 
-    def _start(self, keyspace: Keyspace, parent: Replica) -> None:
+    def _start(self, keyspace: Keyspace, parent: Replica, origin: list[int]) -> None:
         number, partitions = keyspace.split.partition, self._partitions
         self._starting.pop(number, None)
         if not (self._view.own_number in keyspace.split.voters and self._needs_state(number)):
@@ -128,7 +149,7 @@ class Children:
         child = partitions.replicas[number]
         if not child.applied_index:
             child.watch_changes(False)  # no key changes, so clients keep their caches
-        partitions.snapshot_managers[number].inherit(keyspace)
+        partitions.snapshot_managers[number].inherit(keyspace, origin)
         self._node.tracking.update_watching()
         if parent.log_clock.is_set:
             child.log_clock.continue_from(parent.log_clock)

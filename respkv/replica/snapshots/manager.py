@@ -116,9 +116,12 @@ class SnapshotManager:
         attached = sum(self._replica.store.attachments.values())
         return records + attached - detached_bytes(self._replica.keyspace)
 
-    def inherit(self, keyspace: Keyspace) -> None:
+    def inherit(self, keyspace: Keyspace, origin: list[int]) -> None:
         """Give a child its first state, as a snapshot would; again, if it was lost unsaved."""
-        replica, configuration = self._replica, Configuration(keyspace.split.voters, [])
+        replica, configuration = (
+            self._replica,
+            Configuration(keyspace.split.voters, [], origin=origin),
+        )
         state = SnapshotName(snapshot_name(self.partition, INHERITED_INDEX, 1))
         if replica.raft.install_snapshot(state.index, state.term, keyspace.now_ms, configuration):
             replica.snapshot_installed(keyspace, state.index, state.term)
@@ -304,6 +307,8 @@ class SnapshotManager:
         is_saving_it = chunk.index <= replica.applied_index and self.checkpointer.job.is_running
         if self._loading.is_running or is_saving_it or chunk.index in self.saved.pinned:
             return  # the leader sends the chunk again later
+        if replica.runtime.storage.has_dependent_child(self.partition):
+            return
         if replica.runtime.monotonic_ms() >= self._receive_after_ms:
             self._receive(chunk)
 
