@@ -18,6 +18,7 @@ from tests.planted_bugs import (
     replica,
     retries,
     rollback,
+    scale_out,
     scripts,
     security,
     settings,
@@ -41,4 +42,5 @@ BUGS = [
     *settings.BUGS,
     *retries.BUGS,
     *feed.BUGS,
+    *scale_out.BUGS,
 ]

@@ -21,6 +21,7 @@ from tests.harness.reports import write_report
 from tests.planted_bugs import BUGS
 from tests.planted_bugs.bug import GRAY, ROOT, InvalidBug, PlantedBug
 from tests.simulation.gray import scenarios
+from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import profile_of, share_of
 
 CI_SEEDS = 200
@@ -102,6 +103,8 @@ def seeds_tried(bug: PlantedBug, last: int) -> int:
         (not bug.profile or profile_of(seed) == bug.profile)
         and (not bug.share or share_of(seed) == bug.share)
         and (not bug.scenario or scenarios.scenario_of(seed) == bug.scenario)
+        and ("--splits" not in bug.simulation or Cluster(seed).with_splits)
+        and ("--repairs" not in bug.simulation or Cluster(seed).with_repairs)
         for seed in range(1, last + 1)
     )
 
@@ -113,6 +116,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", default="", help="only bugs whose name contains this text")
     parser.add_argument("--catches", type=int, default=1, help="failing seeds to find per bug")
     parser.add_argument("--ci", action="store_true", help=f"only the bugs in {IN_CI.name}")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="bugs at a time")
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     parser.set_defaults(command=parser.prog)
     return parser.parse_args()
@@ -158,7 +162,7 @@ def main() -> int:
     show(f"|{'-' * (NAME_WIDTH + 2)}|{'-' * (width + 1)}:|------:|{'-' * (SYMPTOM_WIDTH + 2)}|")
     caught = 0
     invalid: list[InvalidBug] = []
-    pool = ThreadPoolExecutor(os.cpu_count())
+    pool = ThreadPoolExecutor(arguments.jobs)
     try:
         for bug, future in [(bug, pool.submit(run, bug)) for bug in bugs]:
             try:

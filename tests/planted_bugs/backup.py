@@ -31,7 +31,7 @@ BUGS = [
     ),
     PlantedBug(
         "backup is cut without the clock offset",
-        "backup/history/cut.py",
+        "backup/history/replay.py",
         [("cut.time_ms - partition.log_range.offset_ms", "cut.time_ms")],
         test=FOLLOW + "test_after_a_clock_correction_times_and_deadlines_follow_the_new_clock",
     ),

@@ -47,7 +47,7 @@ BUGS = [
     PlantedBug(
         "storage: a value changed in place is not dirty",
         "keyspace/keyspace.py",
-        [("self._cache.epoch and not isinstance(value, bytes):", "self._cache.epoch and False:")],
+        [("            if cached.dirty_in != self._cache.epoch:", "            if False:")],
     ),
     PlantedBug(
         "storage: checkpoint has a later value",
