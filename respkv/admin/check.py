@@ -58,7 +58,7 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
     problems += joining
     if not membership["version"]:
         report("the new features of this release are not enabled", "run respkv cluster upgrade")
-    elif not (membership["moving"] or membership.get("split") or down) and _planned_moves(target):
+    elif not (membership["moving"] or membership.get("split") or down) and _is_misplaced(target):
         report(
             "replica placement differs from the hash ring",
             "preview the moves with respkv cluster rebalance --dry-run",
@@ -110,8 +110,9 @@ def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str
     )
 
 
-def _planned_moves(target: Target) -> int:
+def _is_misplaced(target: Target) -> bool:
     try:
-        return len(target.call_json("RESPKV.MEMBERS", "PLAN")["moves"])
+        plan = target.call_json("RESPKV.MEMBERS", "PLAN")
     except Refused:
-        return 0
+        return False
+    return bool(plan.get("needed", plan["moves"]))  # releases before 0.4.0 lack the field

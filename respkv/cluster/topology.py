@@ -6,6 +6,7 @@ and reports the resulting Raft configuration.
 """
 
 import json
+from collections import Counter
 from collections.abc import Callable, Collection
 from typing import Any, Final
 
@@ -187,6 +188,8 @@ class Topology:
         self.requested_partitions = self.partitions  # splits beyond these are automatic
         self.rebalances_after_splits = False  # otherwise children stay on their parents' nodes
         self.placement_version = RING_PLACEMENT
+        # The leader and voters that partitions had before `move`; a rebalance starts from these
+        self.moved_from: dict[int, tuple[int, list[int]]] = {}
         # The nodes that automatic repair has drained, and how many replicas each had
         self.repaired: dict[int, int] = {}
 
@@ -236,6 +239,8 @@ class Topology:
             fields["placement"] = self.placement_version
         if self.repaired:
             fields["repaired"] = list(self.repaired.items())
+        if self.moved_from:
+            fields["moved_from"] = list(self.moved_from.items())
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
@@ -278,6 +283,7 @@ class Topology:
                 topology.requested_partitions, topology.rebalances_after_splits = fields["growth"]
             topology.placement_version = fields.get("placement", RING_PLACEMENT)
             topology.repaired = dict(fields.get("repaired", []))
+            topology.moved_from = {at: tuple(was) for at, was in fields.get("moved_from", [])}
             return topology
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"invalid topology: {error!r}") from None
@@ -333,6 +339,22 @@ class Topology:
         while count < enough and 2 * count <= PARTITIONS_MAX:
             count *= 2
         return count
+
+    def needs_rebalance(self) -> bool:
+        """Return whether replicas are misplaced, as after a manual or cancelled move.
+
+        An older placement version, or children on their parents' nodes, are no reason.
+        """
+        after = Topology.decode(self.encode())
+        after.rebalance()
+        if not self._has_copysets or self.moved_from:
+            return bool(after.plan()["moves"])
+        held, due = self._replica_counts(), after._replica_counts()
+        return held.total() != due.total() or any([2 * held[at] < due[at] for at in due])
+
+    def _replica_counts(self) -> Counter[int]:
+        targets = [self.placements[partition].target() for partition in range(self.partitions)]
+        return Counter([number for each in targets for number in each if number in self.members])
 
     def count_zone_violations(self) -> int:
         """Return how many groups are spread over the zones worse than they could be."""
@@ -540,9 +562,14 @@ class Topology:
         placements = [self.placements[partition] for partition in range(self.partitions)]
         # A node that returns in the middle of its drain keeps the replicas that it still has.
         holders = [each.voters if joining in each.voters else each.target() for each in placements]
+        leaders = [each.leader for each in placements]
+        while self.moved_from:
+            partition, earlier = self.moved_from.popitem()
+            if set(earlier[1]) <= set(ids):
+                leaders[partition], holders[partition] = earlier
         before = Placement(
             [[ids[number] for number in by if number in ids] for by in holders],
-            [ids.get(each.leader, "") for each in placements],
+            [ids.get(number, "") for number in leaders],
         )
         placed = place_copysets(nodes, before, self.replication_factor)
         for each, voters, leader in zip(placements, placed.voters, placed.leaders, strict=True):
@@ -604,6 +631,8 @@ class Topology:
             if zone and number in self.members and self.members[number].member.zone == zone
         ]
         left = max(same or target, key=load.__getitem__)
+        if self._has_copysets:
+            self.moved_from.setdefault(partition, (moved.leader, target))
         moved.set_target([to if number == left else number for number in target])
         return left
 

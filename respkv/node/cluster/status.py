@@ -113,11 +113,11 @@ def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) ->
 
 
 def rebalance_plan(cluster: ClusterCoordinator) -> dict[str, Any]:
-    """Return the moves that a rebalance would make."""
+    """Return the moves that a rebalance would make, and whether it is needed."""
     wanted = Topology.decode(cluster.topology.encode())
     wanted.upgrade_placement(cluster.view.semantics)
     wanted.rebalance()
-    return wanted.plan()
+    return wanted.plan() | {"needed": cluster.topology.needs_rebalance()}
 
 
 def _leads(cluster: ClusterCoordinator, partition: int) -> bool:

@@ -87,6 +87,7 @@ def test_a_requested_split_moves_data_only_if_some_node_leads_nothing() -> None:
     for topology in (enough, too_few):
         topology.plan_splits(12)
     assert settle(enough) == 0
+    assert not enough.needs_rebalance()
     settle(too_few)
     assert_even(too_few)
 
@@ -99,7 +100,15 @@ def test_an_older_cluster_keeps_its_placement_until_a_rebalance_after_the_upgrad
     assert settle(topology) == 0
     topology.rebalance()
     assert settle(topology) == 0
+    assert not topology.needs_rebalance()
     topology.upgrade_placement(SPLIT_SEMANTICS)
     topology.rebalance()
     settle(topology)
     assert_even(topology)
+
+
+def test_a_cancelled_join_needs_a_rebalance() -> None:
+    topology = new_cluster(3)
+    topology.add(member(9))
+    topology.cancel()
+    assert topology.needs_rebalance()
