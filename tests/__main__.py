@@ -17,7 +17,7 @@ GROUPS = {
         "gray": "tests.simulation.gray.__main__",
         "directed": "tests.simulation.gray.directed",
         "growth": "tests.simulation.growth",
-        "many-nodes": "tests.cluster.many_nodes",
+        "many-nodes": "tests.cluster.placement.many_nodes",
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",
         "feed": "tests.feed.simulation",

@@ -21,7 +21,7 @@ from respkv.cluster.initial_cluster import (
 )
 from respkv.cluster.join import FIELDS as JOINED_FIELDS
 from respkv.cluster.join import Answer, JoinClient, JoiningNodes
-from respkv.cluster.ring import partitions_for
+from respkv.cluster.placement.ring import partitions_for
 from respkv.cluster.signing import Signer
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links

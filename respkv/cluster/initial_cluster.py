@@ -10,8 +10,8 @@ import json
 from hashlib import blake2b
 from typing import Any
 
-from respkv.cluster.copysets import place_copysets
-from respkv.cluster.ring import Placement, RingNode, place
+from respkv.cluster.placement.copysets import place_copysets
+from respkv.cluster.placement.ring import Placement, RingNode, place
 from respkv.semantics import DEFAULT_SEMANTICS
 
 FORMAT = 1

@@ -10,10 +10,17 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from typing import Any, Final
 
-from respkv.cluster.copysets import place_copysets
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
+from respkv.cluster.placement.copysets import place_copysets
+from respkv.cluster.placement.ring import (
+    Placement,
+    RingNode,
+    balance_leaders,
+    critical_zone,
+    place,
+    spread,
+)
 from respkv.cluster.replacements import MemberList, joined_node_number
-from respkv.cluster.ring import Placement, RingNode, balance_leaders, critical_zone, place, spread
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.slots import PARTITIONS_MAX, Layout

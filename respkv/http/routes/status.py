@@ -6,7 +6,7 @@ from typing import Any, Final
 from fastapi import APIRouter, Request
 
 from respkv.cluster.info_parser import parse_info
-from respkv.cluster.ring import RingNode, point_of, tokens_of
+from respkv.cluster.placement.ring import RingNode, point_of, tokens_of
 from respkv.http.backend.client import NODE_ERRORS
 from respkv.http.overview.collector import Collector
 from respkv.http.overview.model import NodeRow, Overview

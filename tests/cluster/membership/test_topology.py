@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.placement.ring import RingNode, partitions_for, place
 from respkv.cluster.replacements import MemberList, Replacement, joined_node_number
-from respkv.cluster.ring import RingNode, partitions_for, place
 from respkv.cluster.topology import (
     METADATA,
     PartitionPlacement,

@@ -11,7 +11,14 @@ from collections import Counter
 from collections.abc import Sequence
 from math import ceil
 
-from respkv.cluster.ring import Placement, RingNode, distances_to, point_of, tokens_of, zone_of
+from respkv.cluster.placement.ring import (
+    Placement,
+    RingNode,
+    distances_to,
+    point_of,
+    tokens_of,
+    zone_of,
+)
 
 
 def place_copysets(

@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
+from respkv.cluster.placement.ring import RingNode, place
 from respkv.cluster.replacements import MemberList
-from respkv.cluster.ring import RingNode, place
 from respkv.cluster.topology import METADATA, Topology, first_topology, founders_of
 from tests.cluster.membership.topologies import member, move_all
 

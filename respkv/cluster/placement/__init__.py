@@ -1,0 +1,1 @@
+"""Pure functions that choose the nodes of each partition."""
