@@ -8,7 +8,7 @@ from respkv.admin.backup_status import BackupStatus, backup_status
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
 from respkv.admin.operations import operation_lines, repairs_of, split_of
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
-from respkv.cluster.repair_status import RepairStatus
+from respkv.cluster.repair.status import RepairStatus
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
 

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 from respkv.admin.health import Fields, not_ready_reason
-from respkv.cluster.repair_status import RepairStatus, parse_repairs
+from respkv.cluster.repair.status import RepairStatus, parse_repairs
 
 
 def repairs_of(infos: Collection[Fields]) -> list[RepairStatus]:

@@ -15,7 +15,7 @@ from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.admin.partitions import plan_split, show_partitions, wait_for_split
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
-from respkv.cluster.repair_status import REBUILDING
+from respkv.cluster.repair.status import REBUILDING
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 

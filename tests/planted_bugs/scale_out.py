@@ -45,13 +45,13 @@ BUGS = [
     ),
     PlantedBug(
         "repair: many nodes have vanished",
-        "cluster/repair.py",
+        "cluster/repair/plan.py",
         [("count > 1 and count * MANY_SHARE >= active", "False")],
-        test="tests/cluster/membership/test_repair_plan.py::test_repair_is_held_back",
+        test="tests/cluster/repair/test_plan.py::test_repair_is_held_back",
     ),
     PlantedBug(
         "repair: a lost replica is only dropped",
-        "cluster/repair.py",
+        "cluster/repair/plan.py",
         [("placement.set_target([*kept, new])", "placement.set_target(kept)")],
         simulation=_REPAIRS,
     ),

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.cluster.info_parser import parse_info_value, parse_partitions
-from respkv.cluster.repair_status import STATES
+from respkv.cluster.repair.status import STATES
 from respkv.http.metrics.page import Page
 
 # Field of INFO -> metric type, name without the "respkv_" prefix, and help text.

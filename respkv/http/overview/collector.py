@@ -22,7 +22,7 @@ from respkv.cluster.info_parser import (
     parse_info_value,
     parse_partitions,
 )
-from respkv.cluster.repair_status import REPAIRED
+from respkv.cluster.repair.status import REPAIRED
 from respkv.http.backend.monitor import Monitor
 from respkv.http.overview.activity import Activity
 from respkv.http.overview.clock_offsets import Bounds, ClockOffsets

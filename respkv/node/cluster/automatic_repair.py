@@ -1,11 +1,11 @@
-"""Runs automatic repair (`cluster/repair.py`) on the metadata leader, and reports it on every node."""
+"""Runs automatic repair (`cluster/repair`) on the metadata leader; every node reports on it."""
 
 import json
 import logging
 from typing import Final
 
-from respkv.cluster.repair import REACHED_BY_OTHERS, NodeReport, RepairPlan, missing_quorum
-from respkv.cluster.repair_status import (
+from respkv.cluster.repair.plan import REACHED_BY_OTHERS, NodeReport, RepairPlan, missing_quorum
+from respkv.cluster.repair.status import (
     COUNTDOWN,
     HELD,
     REBUILDING,

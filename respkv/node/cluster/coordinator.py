@@ -15,7 +15,7 @@ from respkv.cluster.client_ids import client_ids
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.locator import MOVED, hosts_to_dial
 from respkv.cluster.redirect import listener_warning
-from respkv.cluster.repair_status import repair_fields
+from respkv.cluster.repair.status import repair_fields
 from respkv.cluster.replacements import (
     MemberList,
     Replacement,

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
-from respkv.cluster.repair import NodeReport
+from respkv.cluster.repair.plan import NodeReport
 from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.multiraft.partitions import Partitions

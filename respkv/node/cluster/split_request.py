@@ -7,7 +7,7 @@ makes the split wait.
 import json
 from collections.abc import Callable
 
-from respkv.cluster.repair import NodeReport, missing_quorum
+from respkv.cluster.repair.plan import NodeReport, missing_quorum
 from respkv.cluster.topology import Topology, refusal
 from respkv.errors import CommandError
 from respkv.node.cluster.coordinator import ClusterCoordinator

@@ -7,7 +7,7 @@ from typing import Any
 
 from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.redirect import ClientEndpoint, address_of
-from respkv.cluster.repair import missing_quorum
+from respkv.cluster.repair.plan import missing_quorum
 from respkv.cluster.topology import METADATA, PartitionPlacement, Topology
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica

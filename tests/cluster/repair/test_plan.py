@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.cluster.repair import NodeReport, RepairPlan
+from respkv.cluster.repair.plan import NodeReport, RepairPlan
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
 from tests.cluster.membership.topologies import member, move_all, topology_of
 

@@ -1,7 +1,7 @@
 """Plans automatic repair: rebuilds the replicas of a lost node, and gives it a share on its return.
 
 Unlike a rebalance, a repair moves only the lost node's replicas, and only to nodes that have just
-reported room for them. See "Automatic repair" in DESIGN.md.
+reported room for them. See "Automatic repair" in cluster/DESIGN.md.
 """
 
 from collections import Counter

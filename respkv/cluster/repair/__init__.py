@@ -1,0 +1,1 @@
+"""Automatic repair: the plan, and how its state is reported."""
