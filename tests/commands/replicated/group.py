@@ -31,7 +31,8 @@ class Group(Server):
 
     def __init__(self, directory: Path) -> None:
         self.is_spread = True  # False: new connections go to one follower
-        self._cluster = LocalReplicated(directory, "--enable-debug-command", "local")
+        options = "--enable-debug-command", "local", "--report-cluster", "no"
+        self._cluster = LocalReplicated(directory, *options)
         paths = {node: directory / f"{node.port}.sock" for node in self._cluster.nodes}
         for node, path in paths.items():
             node.options += ("--unixsocket", str(path))
