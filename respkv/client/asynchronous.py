@@ -138,6 +138,18 @@ class RedisCluster(redis.asyncio.cluster.RedisCluster):
     retries: Retries | None = None  # unless `connect_async` has made it
     addresses: Sequence[Address] = ()
 
+    async def scan_iter(self, *args: Any, **options: Any) -> Any:
+        """Reload the slot map first: after a MOVED, redis-py may take a master for a replica."""
+
+        async def reload() -> None:
+            await self.initialize()
+            await self.nodes_manager.initialize()
+
+        if self.retries is not None:
+            await _run(Request(self.retries), reload)
+        async for key in super().scan_iter(*args, **options):
+            yield key
+
     async def initialize(self, *args: Any, **options: Any) -> Any:
         """Load the slot map. The URL's nodes are always asked: redis-py forgets those that fail."""
         manager = self.nodes_manager

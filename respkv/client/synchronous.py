@@ -155,6 +155,12 @@ class RedisCluster(_Routing):
 
     retries: Retries | None = None  # unless `connect` has made it
 
+    def scan_iter(self, *args: Any, **options: Any) -> Any:
+        """Reload the slot map first: after a MOVED, redis-py may take a master for a replica."""
+        if self.retries is not None:
+            _run(Request(self.retries), self.nodes_manager.initialize)
+        yield from super().scan_iter(*args, **options)
+
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Run a command."""
         return _call(self, super().execute_command, args, options)

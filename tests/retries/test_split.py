@@ -9,7 +9,7 @@ from tests.cluster.split.test_split import LOWER, UPPER, one_partition
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 
-def connect(cluster, changes, **settings):
+def connect(cluster, changes, /, **settings):
     """Return a client that loses a reply to INCRBY for each of `changes`, which runs meanwhile."""
     node = cluster.nodes[0]
 
@@ -50,3 +50,13 @@ def test_a_refusal_after_sharding_leaves_the_outcome_unknown(is_transaction, pai
         with pytest.raises(redis.ConnectionError, match="may have run"):
             pipeline.execute()
         assert int(client.get(UPPER)) == pairs
+
+
+def test_a_scan_after_sharding_covers_all_nodes():
+    keys = {b"%d" % number for number in range(30)}
+    with SimulatedReplicatedCluster() as nodes, connect(nodes, [], cluster=True) as client:
+        first_leader = nodes.leader()
+        first_leader.pipeline(*[("SET", key, key) for key in keys])
+        shard(nodes)
+        client.get(nodes.key_led_by(next(each for each in nodes.nodes if each is not first_leader)))
+        assert set(client.scan_iter()) == keys
