@@ -209,7 +209,8 @@ def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
 
 
 def _led_keyspace(session: Connection, cluster: ClusterService, slot: int) -> Keyspace | None:
-    return _led_keyspaces(session, cluster).get(cluster.view.partition_of_slot[slot])
+    keyspace = cluster.keyspace(cluster.view.partition_of_slot[slot])
+    return keyspace if keyspace in _led_keyspaces(session, cluster).values() else None
 
 
 def _led_keyspaces(session: Connection, cluster: ClusterService) -> dict[int, Keyspace]:

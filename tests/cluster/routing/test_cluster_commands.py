@@ -152,7 +152,7 @@ def test_manual_slot_and_epoch_commands_are_refused_with_an_alternative(
 
 @pytest.mark.reference
 def test_cluster_clients_work_with_the_announced_slot_map(start: Start) -> None:
-    node = start(1, ports_of(1), [1])  # one partition, as the server has one replica
+    node = start(1, ports_of(1), [1] * 8)
     with RedisCluster(host="127.0.0.1", port=node.process.port) as client:
         assert client.set("{user}1", "one")
         assert client.mget("{user}1", "{user}2") == [b"one", None]
