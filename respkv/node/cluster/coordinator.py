@@ -551,8 +551,8 @@ class ClusterCoordinator:
             self._clocks.tick()
             self.early_replacement.tick()
             self.rebalancer.tick(self.topology)
-            self._children.tick()
-            self.splits.tick(self.topology)
+            self._children.tick(self.metadata.reports)
+            self.splits.tick(self.topology, self.metadata.reports)
             self._report_replicas()
             self.metadata.tick(self._replica_report)
             self.leadership_transfer.tick(disk_is_stalled)
@@ -562,6 +562,7 @@ class ClusterCoordinator:
         """Announce changes of the local replicas that the topology does not reflect yet."""
         if self.topology.version:
             report = self.rebalancer.report(self.topology) | self._children.report()
+            report |= self.splits.report(self.topology)
             if report != self._replica_report:
                 self._replica_report = report
                 self._announce()

@@ -91,7 +91,7 @@ class MetadataGroup:
         self._joining_nodes = joining_nodes
         self._membership = membership
         self._automatic_splits = AutomaticSplits(partitions, config, membership, repair.reports)
-        self._reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
+        self.reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
         self._checked_version = -1  # a topology version that the reports do not change
         self._requests: list[_AdminRequest] = []
         self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight
@@ -105,7 +105,7 @@ class MetadataGroup:
 
         `report` is this node's own replica report.
         """
-        if report is not self._reports.get(self._view.own_number):
+        if report is not self.reports.get(self._view.own_number):
             self.handle_report(self._view.own_number, report)
         replica = self._partitions.groups.get(METADATA)
         if replica is not None and not replica.lost_state:
@@ -125,7 +125,7 @@ class MetadataGroup:
 
     def handle_report(self, number: int, report: dict[str, Any]) -> None:
         """Store a node's replica report; see `Rebalancer.report`."""
-        self._reports[number] = report
+        self.reports[number] = report
         self._checked_version = -1
 
     # --- admin requests ----------------------------------------------------------------------
@@ -225,9 +225,9 @@ class MetadataGroup:
         proposal = Topology.decode(before)
         if self._has_outdated_mode():
             proposal.shard(self._config["cluster-replication-factor"])
-        for number, report in self._reports.items():
+        for number, report in self.reports.items():
             _apply_report(proposal, number, report)
-        _record_saved_child(proposal, self._reports)
+        _record_saved_child(proposal, self.reports)
         self._automatic_splits.stop_for_feed(proposal)
         proposal.finish_removals()
         proposal = self.repair.revise(proposal)

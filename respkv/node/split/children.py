@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from respkv.cluster.topology import Topology
 from respkv.keyspace.cache.backing import Backing
@@ -43,8 +44,11 @@ class Children:
         node.runtime.storage.has_dependent_child = self._has_dependent_child
         partitions.on_split = self._parent_split
 
-    def tick(self) -> None:
+    def tick(self, reports: dict[int, dict[str, Any]]) -> None:
         """Save new children, and have the leader's snapshot replace a state that is lost."""
+        for report in reports.values():
+            if reported := report.get("unsaved") or report.get("child"):
+                self._start_without_state(*reported)
         for child in self._unsaved():
             checkpointer = self._partitions.snapshot_managers[child.partition].checkpointer
             if not child.lost_state:
@@ -61,11 +65,12 @@ class Children:
                 self._deletion.start(file_set.deleting(), lambda: True, lambda: None)
 
     def report(self) -> dict[str, list[int]]:
-        """Return the part of the replica report with a saved child that the topology lacks."""
+        """Return the part of the replica report with a child that the topology lacks."""
         child = self._partitions.replicas.get(self._topology().partitions)
-        if child is None or child.snapshot_index <= INHERITED_INDEX:
+        if child is None or not child.applied_index:
             return {}
-        return {"child": [child.partition, *child.raft.voters]}
+        state = "child" if child.snapshot_index > INHERITED_INDEX else "unsaved"
+        return {state: [child.partition, *child.raft.voters]}
 
     def _unsaved(self) -> list[Replica]:
         if self._view.partitions == self._view.layout.initial:
@@ -100,8 +105,22 @@ class Children:
 
     def _will_inherit(self, number: int) -> bool:
         parent = self._partitions.replicas.get(self._view.layout.parent_of(number))
-        is_behind = parent is not None and parent.keyspace.split.partitions <= number
-        return is_behind or number in self._starting
+        if parent is None or parent.raft.halted_before:
+            return number in self._starting
+        return parent.keyspace.split.partitions <= number or number in self._starting
+
+    def _start_without_state(self, number: int, *voters: int) -> None:
+        """A halted parent gets no snapshot before the child is saved, which may need this voter."""
+        partitions = self._partitions
+        is_missing = number == self._topology().partitions and number not in partitions.replicas
+        if not is_missing or self._view.own_number not in voters or self._will_inherit(number):
+            return
+        finish(partitions.open(number, [], None))
+        child = partitions.replicas[number]
+        keyspace = Keyspace(1, child.keyspace.backing.another())
+        keyspace.split.voters = list(voters)
+        partitions.snapshot_managers[number].inherit(keyspace, [])
+        child.mark_diverged()
 
     def _needs_state(self, number: int) -> bool:
         if number in self._membership.deleted_replicas:

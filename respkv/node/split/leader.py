@@ -1,12 +1,13 @@
 """The leader of a partition logs its split, one step at a time."""
 
 import logging
-from typing import Final
+from typing import Any, Final
 
 from respkv.cluster.topology import Topology
 from respkv.keyspace.halves import Halves
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
+from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
@@ -24,6 +25,7 @@ STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
 REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
+ROOM_TICKS: Final = 10  # between checks of the disk space, while no split is planned
 _HAVE_KEYS: Final = (PartitionClient, RoutedClient)
 
 
@@ -41,8 +43,30 @@ class SplitLeader:
         self._serial = 0  # of the batch with the last step
         self._copy_began_ms = 0  # 0 once the rest after that step has begun
         self._is_resting = False
+        self._ticks = 0
+        self._without_room: list[int] = []
 
-    def tick(self, topology: Topology) -> None:
+    def report(self, topology: Topology) -> dict[str, list[int]]:
+        """Return the part of the replica report with the replicas that lack the space to split."""
+        self._ticks += 1
+        is_due = topology.is_splitting or self._ticks % ROOM_TICKS == 1
+        if is_due and self._partitions.view.semantics >= SPLIT_SEMANTICS:
+            volume = self._node.runtime.storage.volume
+            free = volume.fs.free_bytes(volume.directory)
+            self._without_room = [
+                partition
+                for partition, replica in self._partitions.replicas.items()
+                if replica.refusals.all_writes or free < self._needed_bytes(replica)
+            ]
+        return {"no_room": self._without_room} if self._without_room else {}
+
+    def _needed_bytes(self, replica: Replica) -> int:
+        if replica.keyspace.split.halves is not None or replica.lost_state:
+            return 0
+        manager = self._partitions.snapshot_managers[replica.partition]
+        return DISK_PER_LIVE_BYTE * max(manager.live_bytes(), dirty_bytes(replica.keyspace))
+
+    def tick(self, topology: Topology, reports: dict[int, dict[str, Any]]) -> None:
         """Begin the split that the topology asks for, and abort any other."""
         if self._parent is not None and self._parent.is_draining:
             self.advance()
@@ -56,7 +80,9 @@ class SplitLeader:
             if not replica.serving:
                 continue
             if replica.partition == parent and split.partitions <= child:
-                obstacle = self._obstacle(replica, topology)
+                obstacle = self._obstacle(replica, topology) or self._disk_obstacle(
+                    replica, reports
+                )
                 self._parent = None if obstacle else replica
             if split.halves is not None and replica is not self._parent:
                 replica.log_internal(self._command, b"ABORT")
@@ -121,25 +147,22 @@ class SplitLeader:
             self._serial = replica.log_alone(self._command, step, *[b"%d" % n for n in numbers])
 
     def _obstacle(self, replica: Replica, topology: Topology) -> str:
-        storage, needed = self._node.runtime.storage, 0
         if replica.raft.semantics < SPLIT_SEMANTICS:
             return "this node has not learned of the upgrade yet"
         if topology.is_next_split_automatic and replica.keyspace.has_feed:
             return FEED_IS_ON
-        if replica.keyspace.split.halves is None:
-            if topology.placements[replica.partition].may_move:
-                return "its replicas are moving"
-            manager = self._partitions.snapshot_managers[replica.partition]
-            needed = DISK_PER_LIVE_BYTE * manager.live_bytes()
-        if not _has_plain_voters(replica):
+        may_move = topology.placements[replica.partition].may_move
+        if (may_move and replica.keyspace.split.halves is None) or not _has_plain_voters(replica):
             return "its replicas are moving"
-        if (
-            replica.refusals.all_writes
-            or storage.volume.fs.free_bytes(storage.volume.directory) < needed
-        ):
-            return "its leader lacks the disk space for a second copy"
         layout = Layout(topology.initial_partitions, topology.partitions + 1)
         return split_obstacle(replica.keyspace, layout)
+
+    def _disk_obstacle(self, replica: Replica, reports: dict[int, dict[str, Any]]) -> str:
+        for number in replica.raft.voters:
+            node = self._partitions.view.nodes.get(number)
+            if node and node.up and replica.partition in reports.get(number, {}).get("no_room", ()):
+                return f"node {node.node_id} lacks the disk space for a second copy, or its log is full"
+        return ""
 
     def _may_finish(self, replica: Replica, halves: Halves) -> bool:
         if self._is_automatic and replica.keyspace.has_feed:  # turned on since the last tick

@@ -1,7 +1,8 @@
 """Failures around the last step of a split that random faults reach too rarely."""
 
-from tests.cluster.split.splits import request_split, wait_for_split
-from tests.cluster.split.test_split import LOWER, UPPER, one_partition
+from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
+from tests.cluster.split.test_split import LOWER, UPPER, assert_filled, fill, one_partition
+from tests.harness.wait import wait_until
 
 
 def test_a_write_that_waits_for_the_next_leader_reaches_the_child():
@@ -56,3 +57,45 @@ def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
         cluster.start(unsaved)
         assert cluster.at_leader(b"INCR", UPPER) == 3
         assert cluster.at_leader(b"INCR", LOWER) == 2
+
+
+def test_a_child_gets_its_quorum_from_a_replica_whose_parent_is_lost():
+    with one_partition() as cluster:
+        fill(cluster)
+        leader = cluster.leader_of(UPPER)
+        diverged, absent = [node for node in cluster.nodes if node is not leader]
+        leader.raw_client().send("RESPKV.MEMBERS", "PARTITIONS", "2")
+        while not diverged.machine.partitions[0].keyspace.split.halves:
+            cluster.advance(0.001)
+        absent.kill()
+        diverged.machine.partitions[0].mark_diverged()
+        cluster.advance(5)
+        assert partitions_at(diverged) == 2
+        wait_for_split(cluster, 2)
+        assert cluster.at_leader(b"INCR", UPPER) == 1
+        wait_until(lambda: not any(each.lost_state for each in diverged.machine.replicas()))
+        leader.kill()
+        cluster.start(absent)
+        assert_filled(cluster, others=1)
+
+
+def test_a_split_does_not_fill_the_disks_of_followers():
+    with one_partition() as cluster:
+        leader = cluster.leader_of(UPPER)
+        followers = [node for node in cluster.nodes if node is not leader]
+        for number in range(100):
+            leader.call("SET", f"key:{number}", "x" * 10_000)
+        for node in cluster.nodes:
+            node.call("SAVE")
+        cluster.advance(1)
+        for node in followers:
+            node.machine.disk.capacity = node.machine.disk.used + 600_000
+        cluster.advance(1.5)
+        request_split(cluster, 2)
+        cluster.advance(3)
+        assert [cluster.at_leader(b"INCR", key) for key in (LOWER, UPPER)] == [1, 1]
+        assert partitions_at(leader) == 1
+        assert "lacks the disk space" in leader.info("everything")["split_obstacle"]
+        for node in followers:
+            node.machine.disk.capacity *= 4
+        wait_for_split(cluster, 2)
