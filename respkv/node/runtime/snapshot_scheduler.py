@@ -80,7 +80,12 @@ class SnapshotScheduler:
             raise runtime.storage.volume.failure
         is_cramped, managers = wal.is_low_on_space(), self._managers()
         self._follow_log_size(managers, is_cramped or runtime.storage.is_low)
-        if self.running or runtime.monotonic_ms() < self._retry_ms:
+        if runtime.monotonic_ms() < self._retry_ms:
+            return
+        if self.running:  # the pass may wait for a split, and that for a follower's snapshot
+            for each in [manager.checkpointer for manager in managers]:
+                if each.is_wanted and not each.job.is_running and each.is_due(False):
+                    each.save(lambda _: None, is_urgent=True)
             return
         is_long = is_cramped or wal.bytes_held() >= self.due_at_bytes()
         # In cluster mode, the others do not have to be saved yet.

@@ -7,7 +7,6 @@ from respkv.cluster.topology import Topology
 from respkv.keyspace.halves import Halves
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
-from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
@@ -23,6 +22,7 @@ logger = logging.getLogger("respkv")
 FEED_IS_ON: Final = "the change feed is on, and its readers may not follow a split"
 STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
+STEPS_AT_ONCE_MAX: Final = 4  # to keep up with writes, whose log cannot be truncated meanwhile
 REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
 ROOM_TICKS: Final = 10  # between checks of the disk space, while no split is planned
@@ -64,7 +64,10 @@ class SplitLeader:
         if replica.keyspace.split.halves is not None or replica.lost_state:
             return 0
         manager = self._partitions.snapshot_managers[replica.partition]
-        return DISK_PER_LIVE_BYTE * max(manager.live_bytes(), dirty_bytes(replica.keyspace))
+        keyspace = replica.keyspace  # cached values may have no records yet
+        in_cache = keyspace.backing.budget.used_bytes + keyspace.databases[0].pinned_bytes()
+        cached = min(keyspace.used_bytes(), in_cache)
+        return DISK_PER_LIVE_BYTE * max(manager.live_bytes(), cached)
 
     def tick(self, topology: Topology, reports: dict[int, dict[str, Any]]) -> None:
         """Begin the split that the topology asks for, and abort any other."""
@@ -131,7 +134,8 @@ class SplitLeader:
             return
         probe, count = Probe(), 0
         if halves.source is replica.keyspace.databases[0]:
-            count = halves.plan_step(STEP_KEYS, STEP_BYTES, probe)
+            steps = min(1 + len(replica.keyspace.touched or ()) // STEP_KEYS, STEPS_AT_ONCE_MAX)
+            count = halves.plan_step(steps * STEP_KEYS, steps * STEP_BYTES, probe)
         if self._wait.needs_probe():
             self._wait.begin(probe, self.advance)
         if not self._wait.is_waiting:
