@@ -73,6 +73,11 @@ def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None])
     except KeyboardInterrupt:
         show("the operation continues in the background; respkv cluster cancel stops it")
         raise
+    except Unreachable as error:
+        raise Unreachable(
+            f"{error}; the operation continues in the background while a quorum remains: run "
+            "respkv cluster check against a live node"
+        ) from None
 
 
 def _follow_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:

@@ -13,9 +13,9 @@ from respkv.storage.damage import RecordDamaged
 def split_obstacle(keyspace: Keyspace, layout: Layout | None = None) -> str:
     """Return why a keyspace cannot split now, to give `layout`; empty if it can."""
     if keyspace.imports.is_open():
-        return "an import is unfinished"
+        return "an import is unfinished: complete it, or run respkv import --abort"
     if keyspace.restore.is_open():
-        return "a restore is unfinished"
+        return "a restore is unfinished: if it has stopped, run the same respkv restore again"
     if any([database.size() for database in keyspace.databases[1:]]):
         return "a database other than 0 has keys"
     return "" if layout is None else name_obstacle(keyspace, layout)

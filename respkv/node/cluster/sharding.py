@@ -91,7 +91,7 @@ class Sharding:
         if obstacle := self._deployment_obstacle():
             return obstacle
         if keyspace.imports.is_open() or keyspace.restore.is_open():
-            return f"{split_obstacle(keyspace)}: complete it first"
+            return split_obstacle(keyspace)
         if used := self._other_databases():
             return (
                 f"a cluster has only database 0, but there are keys in database {', '.join(used)}: "

@@ -30,8 +30,7 @@ def check_split(
     def decide(reports: dict[int, NodeReport]) -> None:
         topology = cluster.topology
         obstacle = missing_quorum(topology, topology.placements, reports)
-        if not obstacle and (unfinished := max([each.split_obstacle for each in reports.values()])):
-            obstacle = f"{unfinished}; repeat the command after it has ended"
+        obstacle = obstacle or max([each.split_obstacle for each in reports.values()])
         if obstacle:
             answered(refusal(f"partitions cannot split now: {obstacle}"))
         elif len(args) == 1:

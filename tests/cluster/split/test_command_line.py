@@ -2,7 +2,12 @@
 
 import json
 
+import pytest
+
+from respkv.admin.members import wait_for_moves
 from respkv.cli.cluster import cluster as run
+from respkv.remote.client import Unreachable
+from respkv.remote.target import Target
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 
@@ -23,3 +28,7 @@ def test_partitions_are_shown_planned_and_doubled(tmp_path, capsys):
             http.wait_healthy()
             slots = [row["slots"][0] for row in http.get("/overview")["partitions"]]
         assert slots == [[0, 4095], [8192, 12287], [4096, 8191], [12288, 16383]]
+        partitions("8", "--no-wait")
+        cluster.nodes[0].kill()
+        with pytest.raises(Unreachable, match="continues in the background"):
+            wait_for_moves(Target("127.0.0.1", port, ""), 0, print)
