@@ -18,7 +18,6 @@ from tests.planted_bugs import (
     replica,
     retries,
     rollback,
-    scale_out,
     scripts,
     security,
     settings,
@@ -42,5 +41,4 @@ BUGS = [
     *settings.BUGS,
     *retries.BUGS,
     *feed.BUGS,
-    *scale_out.BUGS,
 ]

@@ -113,7 +113,7 @@ def kill_and_await_repair(victim, witness):
 
 
 @pytest.mark.timeout(600)
-def test_from_one_server_to_nine_nodes_and_through_two_failures(tmp_path):
+def test_from_standalone_to_nine_nodes_and_through_two_failures(tmp_path):
     url, moments = tmp_path / "backup", []
     cluster = LocalCluster(tmp_path, "--cluster-repair-after", "1", count=9)
     first, *others = nodes = cluster.nodes
