@@ -169,6 +169,8 @@ def test_a_deposed_leader_forwards_its_lost_write_after_a_snapshot_of_a_later_te
     node = Follower()
     client = RecordingClient()
     node.lead()
+    node.step(APPEND_REPLY, index=node.replica.raft.last_index)  # it proposes only after its no-op
+    node.write(RecordingClient(), b"SET", b"other", b"at the snapshot's index")
     node.write(client, b"APPEND", b"key", b"once")
     node.term += 1
     node.install(node.replica.raft.last_index - 1)
