@@ -148,6 +148,7 @@ def test_a_leader_with_a_backlog_applies_its_lost_write_once_and_before_later_on
     client = RecordingClient()
     replica, raft = node.replica, node.replica.raft
     node.lead()
+    node.step(APPEND_REPLY, index=raft.last_index)
     retained = node.last = (raft.last_index, node.term)
     node.write(client, b"APPEND", b"key", b"first")
     node.term += 1
