@@ -16,6 +16,8 @@ from respkv.system import system
 # a killed one must finish its disk write, and get the CPU time to free its memory.
 KILLED_SECONDS: Final = 1.0
 LEFT_BEHIND_SECONDS: Final = 60.0
+# The kernel would write everything at once, much later, and the WAL's syncs would wait behind that.
+WRITEBACK_BYTES: Final = 1 << 20
 
 
 class RealFile:
@@ -23,6 +25,7 @@ class RealFile:
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
+        self._dirty_bytes = 0
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes."""
@@ -47,6 +50,11 @@ class RealFile:
                 if more == 0:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 written += more
+        self._dirty_bytes += written
+        if self._dirty_bytes >= WRITEBACK_BYTES:
+            self._dirty_bytes = 0
+            if written < WRITEBACK_BYTES:  # for more, even starting takes long
+                system.start_writeback(self.fd)
 
     def allocate(self, size: int) -> None:
         """Extend an empty file to `size` zero bytes and reserve disk space for them."""

@@ -19,6 +19,8 @@ from typing import Any, Final
 
 from respkv.system.posix import Posix
 
+_libc: Final = ctypes.CDLL(None)
+_SYNC_FILE_RANGE_WRITE: Final = 2
 _PR_SET_PDEATHSIG: Final = 1
 _MADV_COLLAPSE: Final = 25  # since Linux 6.1
 _HUGE_PAGE_KB: Final = 2_048
@@ -60,12 +62,15 @@ class Linux(Posix):
             os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
             fcntl.fcntl(fd, fcntl.F_SETFL, os.O_NOATIME)
 
+    def start_writeback(self, fd: int) -> None:
+        _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), _SYNC_FILE_RANGE_WRITE)
+
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
 
     def may_map(self, path: str) -> bool:
         status = ctypes.create_string_buffer(512)  # struct statfs begins with the type
-        if ctypes.CDLL(None).statfs(os.fsencode(path), status):
+        if _libc.statfs(os.fsencode(path), status):
             return False
         return int.from_bytes(status.raw[:4], sys.byteorder) not in _COPY_ON_WRITE
 
@@ -90,7 +95,7 @@ class Linux(Posix):
             os.close(theirs)
 
     def exit_with_parent(self) -> None:
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+        _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
     def volunteer_for_oom_kill(self) -> None:
         with suppress(OSError), open("/proc/self/oom_score_adj", "wb") as file:
@@ -121,7 +126,7 @@ class Linux(Posix):
                     return
             with open("/proc/self/smaps", "rb", buffering=0) as file:
                 mappings = _ANONYMOUS_MAPPING.findall(file.read())
-            madvise = ctypes.CDLL(None).madvise
+            madvise = _libc.madvise
             for start, size_kb, resident_kb in mappings:
                 if int(size_kb) >= _HUGE_PAGE_KB and int(resident_kb) >= _DENSE * int(size_kb):
                     size = ctypes.c_size_t(int(size_kb) << 10)

@@ -81,6 +81,9 @@ class System(ABC):
     def advise_random(self, fd: int) -> None:
         """Turn readahead and access times off for a descriptor; the system may ignore this."""
 
+    def start_writeback(self, fd: int) -> None:
+        """Begin to write a file's dirty pages; errors are left to a sync. May do nothing."""
+
     def drop_page_cache(self, fd: int) -> None:
         """Drop a file's pages from the page cache; the system may ignore this."""
 
