@@ -72,7 +72,7 @@ LOADING_SLICE_SECONDS = 0.005
 SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
 NEW_OBJECTS_MAX = 20_000  # collecting this many takes about 5 ms
 COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
-FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
+FREE_ITEMS_PER_TURN = 1_500  # lazy free of flushed databases: about 2 ms
 BACKUP_STATE_SECONDS = 2  # interval at which a changed backup state is written
 LEADERS_SECONDS = 1.5  # how long a starting node waits to learn all leaders
 
@@ -107,6 +107,7 @@ class Process:
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
         self._is_filling = False  # a thread is zero-filling a spare segment
+        self._is_freeing = False
         self._backup_state_write: asyncio.Future[None] | None = None
         self._cluster: ClusterCoordinator | None = None
         # Until the directory is loaded, an empty placeholder replica serves the connections. It
@@ -516,9 +517,9 @@ class Process:
             self.node.users.tick()
             self._sentinel.tick()
             take_sample(self.node)
-            for replica in self.node.replicas():
-                while replica.keyspace.free_some(FREE_ITEMS_PER_TURN):
-                    await asyncio.sleep(0)
+            if not self._is_freeing and self._free_some():
+                self._is_freeing = True
+                self.spawn(self._free_rest())
             policy = self._config["appendfsync"]
             if policy == "everysec" and time.monotonic() - synced_at >= 1:
                 synced_at = time.monotonic()
@@ -541,6 +542,15 @@ class Process:
                 collections_due = 0
                 gc.collect(1)
             self.node.close_answered()
+
+    def _free_some(self) -> bool:
+        return any(each.keyspace.free_some(FREE_ITEMS_PER_TURN) for each in self.node.replicas())
+
+    async def _free_rest(self) -> None:
+        """Run beside the ticks: freeing a full cache can take longer than an election timeout."""
+        while self._free_some():
+            await asyncio.sleep(0)
+        self._is_freeing = False
 
     async def _finish(self) -> None:
         """Shut down: transfer leadership, stop listening, let proposals commit, and sync."""
