@@ -41,7 +41,11 @@ class ElectionLog:
         if raft.election_trigger == BY_TRANSFER:
             return f"leadership transfer from {self._name(last_leader)}"
         if raft.election_trigger == BY_REQUEST:
-            return "forced failover"
+            return (
+                "a split has created it"
+                if raft.term == 1 and raft.log.base_index
+                else "forced failover"
+            )
         if not last_leader:
             return "no leader is known since this node started"
         if last_term < raft.term - 1:
