@@ -125,6 +125,14 @@ class ReplyOrder:
         if self._is_closed:
             return
         order = self.awaited
+        if len(order) == 1:  # the usual case needs no copy
+            source, count, _ = order[0]
+            if source is not None and len(source.replies) == count:
+                order.pop()
+                replies, source.replies = source.replies, []
+                connection.append_encoded(replies)
+                connection.send_replies()
+                return
         out: list[Encoded] = []
         done = 0
         broken = False

@@ -347,7 +347,7 @@ class ClusterRouter:
                     source.waits_for_slot = slot
                     source.has_closed = connection.has_closed
                 if len(argvs) == 1:
-                    self._submit_share(source, command, argvs, raw, logged)
+                    self._submit_share(replica, source, command, argvs, raw, logged)
                     return
                 shares.setdefault(source, []).append(argv)
                 routed += 1
@@ -363,13 +363,18 @@ class ClusterRouter:
         self, command: Command, shares: dict[PartitionClient, list[Argv]], raw: bytes, logged: bool
     ) -> None:
         for source, argvs in shares.items():
-            self._submit_share(source, command, argvs, raw, logged)
+            self._submit_share(self.replicas[source.partition], source, command, argvs, raw, logged)
 
     def _submit_share(
-        self, source: PartitionClient, command: Command, argvs: list[Argv], raw: bytes, logged: bool
+        self,
+        replica: Replica,
+        source: PartitionClient,
+        command: Command,
+        argvs: list[Argv],
+        raw: bytes,
+        logged: bool,
     ) -> None:
         """Submit one partition's commands; `raw` is their RESP form, or empty to encode them."""
-        replica = self.replicas[source.partition]
         if logged:
             raw = raw or b"".join([encode_command(argv) for argv in argvs])
             replica.submit_write(source, command, argvs, raw)
