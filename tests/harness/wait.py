@@ -7,6 +7,8 @@ from typing import Final
 
 WAIT_TIMEOUT_SECONDS: Final = 60.0  # far longer than any operation, even on a busy machine
 _PAUSE_SECONDS: Final = 0.005  # leaves the CPU to the processes under test
+_PAUSE_SECONDS_MAX: Final = 0.05
+_PAUSE_SHARE: Final = 0.1  # of the time waited so far
 
 
 class TimedOut(AssertionError):
@@ -23,11 +25,12 @@ def wait_until(
     Raises:
         TimedOut: it did not hold within `seconds`; the message includes the result of `explain`.
     """
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while not condition():
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > seconds:
             raise TimedOut(_timeout_message(explain, seconds))
-        time.sleep(_PAUSE_SECONDS)
+        time.sleep(min(max(_PAUSE_SECONDS, waited * _PAUSE_SHARE), _PAUSE_SECONDS_MAX))
 
 
 async def until(condition: Callable[[], object], explain: Callable[[], str] | None = None) -> None:

@@ -1,10 +1,11 @@
 """Requests splits of a simulated or real cluster, and waits for them."""
 
+from respkv.cluster.info_parser import parse_info
 from tests.harness.wait import wait_until
 
 
 def partitions_at(node):
-    return int(node.info("everything")["cluster_partitions"])
+    return int(parse_info(node.call("RESPKV.PROBE").decode())["cluster_partitions"])
 
 
 def request_split(cluster, count):
