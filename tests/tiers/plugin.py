@@ -95,6 +95,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     wanted = _selected_tier(config)
     selected, others = [], []
     for item in items:
+        # Since pytest 9.2 the cases of a schemathesis test share one ID, and xdist runs only one.
+        if hasattr(item, "operation_label") and not item.nodeid.endswith(item.name):
+            item._id = item.parent.id.child(item.name)
         tier = tier_of(item)
         assert tier == "system" or not item.nodeid.startswith(SLOW_SYSTEM_FILES), item.nodeid
         if tier != "default":
