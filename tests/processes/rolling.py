@@ -159,10 +159,11 @@ def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingRe
     result = RollingResult([Phase("undisturbed")])
     with LocalCluster(directory, *options, default_timeout=True) as local_cluster:
         shares = shares_of(local_cluster)
-        with Writers(local_cluster, writers, result):
+        with Writers(local_cluster, writers, result) as load:
             for _ in range(rounds):
                 for number, node in enumerate(local_cluster.nodes, 1):
                     during(result, f"stop {number}", lambda node=node: stop(node))
+                    load.wait_for_all_keys()  # a retry that meets the next process gets LOADING
                     during(
                         result,
                         f"start {number}",
