@@ -13,7 +13,7 @@ from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
-CHILD_FIRST_TERM: Final = 2  # of its first election; the inherited state has term 1
+CHILD_FIRST_TERM: Final = 1  # of its first election
 
 
 class NodeInfo:

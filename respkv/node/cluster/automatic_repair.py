@@ -156,10 +156,7 @@ class AutomaticRepair:
 
     def _why_off(self) -> str:
         if self._topology.on_every_node:
-            return (
-                "in replicated mode every node has all data already; start the node or use respkv "
-                "cluster replace"
-            )
+            return "in replicated mode every node has all data already"
         if not self._after_ms:
             return "cluster-repair-after is 0"
         if self._view.semantics < REPAIR_SEMANTICS:
