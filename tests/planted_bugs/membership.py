@@ -52,7 +52,7 @@ BUGS = [
         "node/cluster/rebalancer.py",
         [(" >= config_epoch_of(raft.log.last_term, raft.configuration_index)", "")],
         elsewhere=(
-            "cluster/topology.py",
+            "cluster/placement/partition.py",
             "(number in self.wanted and self.others.get(number) == 0)",
             "number in self.wanted",
         ),

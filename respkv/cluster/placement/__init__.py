@@ -1,1 +1,1 @@
-"""Pure functions that choose the nodes of each partition."""
+"""The nodes of each partition, and the pure functions that choose them."""

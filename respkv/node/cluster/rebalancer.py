@@ -7,7 +7,8 @@ replica deletes it, and persists only its term, its vote and its last log positi
 import logging
 from typing import Any, Final
 
-from respkv.cluster.topology import METADATA, Topology, config_epoch_of
+from respkv.cluster.placement.partition import config_epoch_of
+from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.reconfiguration import next_configuration

@@ -6,9 +6,10 @@ The keys of the reports are JSON fields that the CLI and the HTTP API read.
 from typing import Any
 
 from respkv.cluster.join import has_address_of, is_quorum_lost
+from respkv.cluster.placement.partition import PartitionPlacement
 from respkv.cluster.redirect import ClientEndpoint, address_of
 from respkv.cluster.repair.plan import missing_quorum
-from respkv.cluster.topology import METADATA, PartitionPlacement, Topology
+from respkv.cluster.topology import METADATA, Topology
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica
 

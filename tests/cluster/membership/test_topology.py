@@ -8,13 +8,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.placement.partition import PartitionPlacement, config_epoch_of
 from respkv.cluster.placement.ring import RingNode, partitions_for, place
 from respkv.cluster.replacements import MemberList, Replacement, joined_node_number
 from respkv.cluster.topology import (
     METADATA,
-    PartitionPlacement,
     Topology,
-    config_epoch_of,
     first_topology,
 )
 from respkv.errors import CommandError
