@@ -16,7 +16,8 @@ GAUGES: Final = _same("""
     active_defrag_running aof_buffer_length aof_delayed_fsync aof_enabled aof_last_bgrewrite_status
     aof_last_write_status aof_pending_bio_fsync aof_pending_rewrite aof_rewrite_in_progress
     aof_rewrite_scheduled async_loading blocked_clients clients_in_timeout_table
-    cluster_connections cluster_current_epoch cluster_enabled cluster_known_nodes cluster_my_epoch
+    cluster_connections cluster_current_epoch cluster_enabled cluster_initial_partitions
+    cluster_known_nodes cluster_my_epoch
     cluster_partitions cluster_size cluster_slots_assigned cluster_slots_fail cluster_slots_ok
     cluster_slots_pfail cluster_state configured_hz connected_clients connected_slaves hz
     io_threads_active lazyfree_pending_objects master_repl_offset mem_clients_normal
