@@ -151,8 +151,9 @@ def connection_class(connect: Callable[[int, float | None], VirtualSocket]) -> t
             # The hiredis parser polls a file descriptor, which a virtual socket lacks.
             # Older versions of redis-py set `protocol` later, and then call this again for RESP3.
             is_resp3 = int(getattr(self, "protocol", 2)) == 3
-            super().set_parser(_RESP3Parser if is_resp3 else _RESP2Parser)
+            parser = _RESP3Parser if is_resp3 else _RESP2Parser
             if wanted.__name__ == "ClusterParser":  # in redis-py 5, only this one knows MOVED
-                self._parser.parse_error = wanted.parse_error
+                parser = type("Parser", (parser,), {"EXCEPTION_CLASSES": wanted.EXCEPTION_CLASSES})
+            super().set_parser(parser)
 
     return VirtualConnection
