@@ -26,6 +26,7 @@ from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
+from bench.cpu.scenarios import CONTROL, CPU
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
@@ -59,6 +60,7 @@ from tests.harness.reference_programs import (
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
     **APPLICATIONS,
+    **CPU,
     **ONE_NODE,
     **DATA_TYPES,
     "small-values": small_values,
@@ -123,6 +125,31 @@ def _name_list(known: Iterable[str]) -> Callable[[str], list[str]]:
     return read
 
 
+def _named_build(text: str) -> Build:
+    name, _, program = text.partition("=")
+    if not name or not os.path.isfile(program):
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAME=PATH of an installed `respkv`")
+    if name in (*BUILDS, BASELINE, CONTROL):
+        raise argparse.ArgumentTypeError(f"the name {name!r} is reserved; choose another")
+    return Build(name, os.path.abspath(program), False)
+
+
+def _positive(text: str) -> int:
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
+    return int(text)
+
+
+def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group(f"options of {', '.join(CPU)}")
+    group.add_argument("--clients", type=_positive, nargs="+", default=Bench.clients)
+    group.add_argument(
+        "--bursts", type=_positive, default=Bench.bursts, help="per figure and round"
+    )
+    group.add_argument("--appendfsync", choices=("everysec", "always"), default=Bench.appendfsync)
+    group.add_argument("--tls", action="store_true", help="clients connect with TLS")
+
+
 def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build]:
     prefer_unpacked()
     reference_server()  # no peer, but redis-benchmark is in the same directory
@@ -175,7 +202,18 @@ def main() -> int:
         "--only", type=_name_list(names), default=names, help=f"{listed} {', '.join(names)}"
     )
     parser.add_argument(
-        "--builds", type=_name_list(BUILDS), default=BUILDS, help=f"{listed} {', '.join(BUILDS)}"
+        "--builds",
+        type=_name_list(BUILDS),
+        help=f"{listed} {', '.join(BUILDS)} (default: all; with --program, {VALKEY})",
+    )
+    parser.add_argument(
+        "--program",
+        type=_named_build,
+        nargs="+",
+        action="extend",
+        default=[],
+        metavar="NAME=PATH",
+        help="the `respkv` programs of further builds, each with the name of its column",
     )
     parser.add_argument(
         "--baseline",
@@ -222,6 +260,7 @@ def main() -> int:
         "--environments", type=Path, help="directory in which builds are stored and reused"
     )
     parser.add_argument("--out", type=Path, help="directory for report.md, results.json and plots")
+    _add_cpu_options(parser)
     arguments = parser.parse_args()
     report.logger.addHandler(logging.StreamHandler())
     report.logger.setLevel(logging.INFO)
@@ -231,12 +270,13 @@ def main() -> int:
     lines: list[str] = []
     with tempfile.TemporaryDirectory(prefix="respkv-bench-") as scratch:
         folder = arguments.environments or Path(scratch)
-        chosen = arguments.builds
+        chosen = arguments.builds or ([VALKEY] if arguments.program else list(BUILDS))
         try:
             builds = _builds(chosen, folder.resolve(), arguments.compiled)
             etcd = etcd_server() if ETCD in chosen and "cluster" in names else None
         except RuntimeError as error:
             raise SystemExit(str(error)) from error
+        builds += arguments.program
         if arguments.baseline:
             builds.append(Build(BASELINE, arguments.baseline, False))
         bench = Bench(
@@ -244,7 +284,8 @@ def main() -> int:
             arguments.rounds, arguments.seconds or DEFAULT_SECONDS, arguments.faults,
             arguments.minutes, random.Random(arguments.seed), _log_progress,
             arguments.workloads, until_snapshot=arguments.seconds is None,
-            log_share=arguments.log_share, keys=arguments.keys,
+            log_share=arguments.log_share, keys=arguments.keys, clients=arguments.clients,
+            bursts=arguments.bursts, appendfsync=arguments.appendfsync, tls=arguments.tls,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

@@ -76,7 +76,8 @@ def table(figures: list[Figure]) -> list[str]:
     measured = [peer for peer in PEERS if any(peer in figure.rounds for figure in figures)]
     peers = sorted(measured, key=fastest.count, reverse=True)
     ratio = [f"of {FASTEST}"] if peers else []
-    own = (BASELINE, PURE, COMPILED)
+    named = [build for figure in figures for build in figure.rounds if build not in PEERS]
+    own = dict.fromkeys([BASELINE, PURE, COMPILED, *named])
     builds = [build for build in own if any(build in each.rounds for each in figures)]
     heads = ["what", "unit", *peers]
     for build in builds:
@@ -101,7 +102,8 @@ def failures(figures: list[Figure]) -> list[str]:
     return [
         f"{figure.name}, {build}: {count:g}"
         for figure in figures
-        for build in (PURE, COMPILED)
+        for build in figure.rounds
+        if build not in (*PEERS, BASELINE)
         if figure.counts_failures and (count := figure.median(build))
     ]
 
@@ -135,7 +137,7 @@ def cpu_table(figures: list[Figure]) -> list[str]:
             share = statistics.median(figure.driver_cpu[build])
             spent_us = statistics.median(spent)
             lines.append(f"| {figure.name} | {build} | {spent_us:.2f} | {share:.0%} |")
-    return lines
+    return lines if any(figure.server_cpu_us for figure in figures) else []
 
 
 def command_lines(figures: list[Figure]) -> list[str]:

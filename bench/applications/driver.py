@@ -47,7 +47,7 @@ def replay(
         nodes.wait_ready()
         leaders = nodes.slot_leaders()
     ports = [node.port for node in nodes.nodes]
-    _send(ports, prepared.server_setup)
+    send_to_all(ports, prepared.server_setup)
     command = [
         compiled_program(SOURCE, prepared.path.parent),
         str(prepared.path),
@@ -71,20 +71,20 @@ def replay(
         preexec_fn=die_with_parent,
     ) as driver:
         measurement = _measure(driver, nodes, until_snapshot)
-    _send(ports, prepared.server_cleanup)
+    send_to_all(ports, prepared.server_cleanup)
     flush(nodes)
     return measurement
 
 
 def flush(nodes: RespNodes) -> None:
     """Delete all keys."""
-    _send(set(nodes.slot_leaders()), [[b"FLUSHALL", b"SYNC"]])
+    send_to_all(set(nodes.slot_leaders()), [[b"FLUSHALL", b"SYNC"]])
 
 
 def scale_snapshot_threshold(nodes: RespNodes, is_redis: bool, share: float) -> None:
     """Make the nodes take a snapshot after a share of RESPKV_THRESHOLD or PEER_THRESHOLD."""
     option, size = PEER_THRESHOLD if is_redis else RESPKV_THRESHOLD
-    _send(
+    send_to_all(
         [node.port for node in nodes.nodes], [[b"CONFIG", b"SET", option, b"%d" % (size * share)]]
     )
 
@@ -116,7 +116,8 @@ def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bo
     return Measurement(run, snapshots / len(nodes.nodes))
 
 
-def _send(ports: Iterable[int], commands: Unit) -> None:
+def send_to_all(ports: Iterable[int], commands: Unit) -> None:
+    """Send the commands to each port."""
     for port in ports if commands else ():
         with Client(port) as client:
             for argv in commands:

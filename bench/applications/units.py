@@ -37,7 +37,7 @@ def prepare_synthetic(
 
     def units_of(_: int) -> list[bytes]:
         generated = (unit(rng, number) for number in range(units // clients))
-        return [_header(each, _slot(each), data) + data for each, data in _encoded(generated)]
+        return [_header(each, unit_slot(each), data) + data for each, data in _encoded(generated)]
 
     _write(path, clients, units_of)
     return Prepared(path, workload.server_setup, workload.client_setup, workload.server_cleanup)
@@ -49,13 +49,18 @@ def prepare_recorded(recording: Recording, folder: Path, clients: int) -> Prepar
     encoded = list(_encoded(recording.units))
 
     def units_of(client: int) -> list[bytes]:
-        # Of the same length, because BullMQ also sends key names inside MessagePack.
-        tag = b"{%0*d}" % (len(PREFIX) - 2, client)
+        tag = client_tag(client)
         slot = slot_of(tag)
         return [_header(unit, slot, data) + data.replace(PREFIX, tag) for unit, data in encoded]
 
     _write(path, clients, units_of)
     return Prepared(path, recording.server_setup, recording.client_setup, [])
+
+
+def client_tag(client: int) -> bytes:
+    """Return the hash tag that replaces the key prefix in a client's copy of a recording."""
+    # Of the same length, because BullMQ also sends key names inside MessagePack.
+    return b"{%0*d}" % (len(PREFIX) - 2, client)
 
 
 def _write(path: Path, clients: int, units_of: Callable[[int], list[bytes]]) -> None:
@@ -73,14 +78,17 @@ def _encoded(units: Iterable[Unit]) -> Iterable[tuple[Unit, bytes]]:
 
 
 def _header(unit: Unit, slot: int, data: bytes) -> bytes:
-    return struct.pack(
-        "IIII", slot, any(_may_write(argv[0]) for argv in unit), len(unit), len(data)
-    )
+    return struct.pack("IIII", slot, may_write(unit), len(unit), len(data))
 
 
-def _slot(unit: Unit) -> int:
+def unit_slot(unit: Unit) -> int:
     """Return the slot of a synthetic unit, whose first argument is always a key."""
     return slot_of(next(argv[1] for argv in unit if len(argv) > 1))
+
+
+def may_write(unit: Unit) -> bool:
+    """Return whether a unit has a write command or a script."""
+    return any(_may_write(argv[0]) for argv in unit)
 
 
 def _may_write(name: bytes) -> bool:

@@ -1,7 +1,7 @@
 """The context of every scenario: builds, scratch directory, rounds and durations."""
 
 import random
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,6 +25,11 @@ class Bench:
     until_snapshot: bool = False  # application runs last until a snapshot, not for `seconds`
     log_share: float = 1  # in those runs; see `scale_snapshot_threshold`
     keys: Collection[int] = ()  # sizes for the scenarios of bench/storage; empty for their own
+    # For the scenarios of bench/cpu:
+    clients: Sequence[int] = (1, 5, 20)
+    bursts: int = 20  # in a round, for each build, workload and number of clients
+    appendfsync: str = "everysec"
+    tls: bool = False
 
     def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:
         """Call `measure` for every build, once per round."""

@@ -77,6 +77,13 @@ class MeasuredProcess(Process):
         """Return the last lines of the process's log."""
         return self.log_text()[-2000:]
 
+    def pin(self, core: int) -> None:
+        """Restrict all threads of the server and of its children to one core."""
+        for pid in self._processes():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                for task in os.listdir(f"/proc/{pid}/task"):
+                    os.sched_setaffinity(int(task), [core])
+
     def cpu_seconds(self) -> float:
         """Return the CPU time of the server and its children, including those that exited."""
         return sum(map(_cpu_seconds, self._processes()))

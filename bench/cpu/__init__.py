@@ -1,0 +1,1 @@
+"""CPU time per unit, in short interleaved bursts; README.md describes the method."""

@@ -1,0 +1,178 @@
+"""Sends steps to the servers of one build, checks the replies, and reads the CPU clocks."""
+
+import contextlib
+import os
+import re
+import socket
+import ssl
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import hiredis
+
+from bench.applications.driver import flush, scale_snapshot_threshold, send_to_all
+from bench.applications.scenarios import Mode
+from bench.cpu.traffic import Request, Step, Traffic
+from bench.harness.bench import Bench
+from bench.harness.client import REPLY_TIMEOUT_SECONDS, Client
+from bench.harness.processes import Build
+from bench.harness.three_nodes import RespNodes, cluster_directory, running_nodes
+from respkv.wire.run import encode_command
+from tests.harness.certificates import Authority
+from tests.harness.ports import listening_port
+
+WAIT = encode_command([b"WAIT", b"1", b"0"])
+SNAPSHOT_THRESHOLD_FACTOR = 64  # more log than a run writes
+UNTIMED_SHARE = 0.1  # of a burst: refills the CPU caches after another server's burst
+
+
+class Cost(NamedTuple):
+    """What one unit costs."""
+
+    cpu_us: float
+    turns: float  # respkv does not count its turns, so these are its log entries
+
+
+class _Connection:
+    """A client that is cheap enough to keep a server busy."""
+
+    def __init__(self, port: int, tls: ssl.SSLContext | None) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket.settimeout(REPLY_TIMEOUT_SECONDS)
+            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+        else:  # `settimeout` would add a poll to every send
+            timeout = struct.pack("ll", REPLY_TIMEOUT_SECONDS, 0)
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, timeout)
+        self._reader = hiredis.Reader(replyError=_fail, notEnoughData=...)
+
+    def receive(self, replies: int) -> None:
+        for _ in range(replies):
+            while self._reader.gets() is ...:
+                data = self.socket.recv(1 << 16)
+                if not data:
+                    raise RuntimeError("the server closed a connection")
+                self._reader.feed(data)
+
+
+def _fail(text: str) -> Exception:
+    raise RuntimeError(f"a server replied -{text}")
+
+
+class Deployment:
+    """The nodes of one build, and the connections to them."""
+
+    def __init__(self, build: Build, nodes: RespNodes) -> None:
+        self.build = build
+        self.nodes = nodes
+        self.leaders: list[int] = []  # the port for each slot
+        self._tls: ssl.SSLContext | None = None
+        self._tls_ports: dict[int, int] = {}
+        self._client_setup: list[bytes] = []
+        self._connections: dict[tuple[int, int], _Connection] = {}  # by client and port
+
+    def enable_tls(self, home: Path) -> None:
+        """Use TLS between clients and nodes. The nodes must not have started yet."""
+        authority = Authority(home)
+        own = authority.issue("server")
+        self._tls = ssl.create_default_context(cafile=authority.cert)
+        for node in self.nodes.nodes:
+            port = self._tls_ports[node.port] = listening_port()
+            node.argv += ["--tls-port", str(port), "--tls-auth-clients", "no"]
+            node.argv += ["--tls-cert-file", own.cert, "--tls-key-file", own.key]
+
+    @contextlib.contextmanager
+    def serving(self, traffic: Traffic) -> Iterator[None]:
+        """Prepare for a workload, and delete its data afterwards."""
+        while not (leaders := self.nodes.slot_leaders()):
+            self.nodes.wait_ready()
+        self.leaders = leaders
+        self._client_setup = list(map(encode_command, traffic.client_setup))
+        ports = [node.port for node in self.nodes.nodes]
+        send_to_all(ports, traffic.server_setup)
+        try:
+            yield
+        finally:
+            while self._connections:
+                self._connections.popitem()[1].socket.close()
+        send_to_all(ports, traffic.server_cleanup)
+        flush(self.nodes)
+
+    def send(self, steps: list[Step]) -> None:
+        """For each step, send all units and then read all replies.
+
+        Raises:
+            RuntimeError: a reply is an error, or contains one.
+        """
+        for step in [list(map(self._route, step)) for step in steps]:
+            for connection, data, _ in step:
+                connection.socket.sendall(data)
+            for connection, _, replies in step:
+                connection.receive(replies)
+
+    def burst(self, steps: list[Step]) -> Cost:
+        """Send two or more steps, and return the mean cost of their units."""
+        untimed = max(1, int(len(steps) * UNTIMED_SHARE))
+        turns_before = self.turns()
+        self.send(steps[:untimed])
+        cpu_before = self._cpu_seconds()
+        self.send(steps[untimed:])
+        seconds = self._cpu_seconds() - cpu_before
+        turns = self.turns() - turns_before
+        return Cost(seconds * 1e6 / sum(map(len, steps[untimed:])), turns / sum(map(len, steps)))
+
+    def turns(self) -> int:
+        """Return the leaders' turns of the event loop (Valkey), or log entries (respkv)."""
+        total = 0
+        for port in set(self.leaders):
+            with Client(port) as client:
+                text = client.call(b"INFO", b"stats" if self.build.is_redis else b"partitions")
+            total += sum(
+                map(int, re.findall(rb"(?:\neventloop_cycles:|=leader,.*last=)(\d+)", text))
+            )
+        return total
+
+    def _cpu_seconds(self) -> float:
+        for node in self.nodes.nodes:
+            node.cpu_seconds_when_idle()
+        return self.nodes.cpu_seconds()
+
+    def _route(self, request: Request) -> tuple[_Connection, bytes, int]:
+        port = self.leaders[request.slot]
+        connection = self._connections.get((request.client, port))
+        if connection is None:
+            connection = _Connection(self._tls_ports.get(port, port), self._tls)
+            self._connections[request.client, port] = connection
+            for command in self._client_setup:
+                connection.socket.sendall(command)
+                connection.receive(1)
+        if request.writes and self.nodes.needs_wait:
+            return connection, request.data + WAIT, request.replies + 1
+        return connection, request.data, request.replies
+
+
+@contextlib.contextmanager
+def deployed(bench: Bench, mode: Mode, builds: list[Build]) -> Iterator[list[Deployment]]:
+    """Run all builds. This process keeps one core, and the nodes of each build share the others."""
+    cores = sorted(os.sched_getaffinity(0))
+    server_cores = cores[1:] or cores
+    with contextlib.ExitStack() as stack:
+        deployments = []
+        for build in builds:
+            home = stack.enter_context(cluster_directory(bench.scratch))
+            nodes = (mode.peer if build.is_redis else mode.respkv)(build, home)
+            deployments.append(Deployment(build, nodes))
+            for node in nodes.nodes:
+                node.argv[node.argv.index("--appendfsync") + 1] = bench.appendfsync
+            if bench.tls:
+                deployments[-1].enable_tls(home)
+            stack.enter_context(running_nodes(nodes))
+            scale_snapshot_threshold(nodes, build.is_redis, SNAPSHOT_THRESHOLD_FACTOR)
+            for number, node in enumerate(nodes.nodes):
+                node.pin(server_cores[number % len(server_cores)])
+        stack.callback(os.sched_setaffinity, 0, cores)
+        os.sched_setaffinity(0, cores[:1])
+        yield deployments

@@ -1,0 +1,108 @@
+"""The units of a workload, encoded and grouped into steps. A *step* has one unit for each client."""
+
+import itertools
+from collections.abc import Iterator
+from random import Random
+from typing import NamedTuple
+
+from bench.applications.recording.cycle import PREFIX, Recording
+from bench.applications.recording.recorder import PROGRAMS, recording_of
+from bench.applications.units import client_tag, may_write, unit_slot
+from bench.applications.workloads import WORKLOADS, Unit, Workload
+from respkv.keyspace.slots import slot_of
+from respkv.wire.run import encode_command
+
+WARM_UP_CLIENTS = 20
+
+
+class Request(NamedTuple):
+    """An encoded unit."""
+
+    client: int
+    slot: int
+    data: bytes
+    replies: int
+    writes: bool
+
+
+Step = list[Request]
+
+
+def encoded(client: int, slot: int, unit: Unit) -> Request:
+    """Encode a unit."""
+    return Request(client, slot, b"".join(map(encode_command, unit)), len(unit), may_write(unit))
+
+
+class Traffic:
+    """An endless workload. Every server must receive all of its steps, in order."""
+
+    burst_units = 600
+    warm_up_units = 10_000
+
+    def __init__(self, server_setup: Unit, client_setup: Unit, server_cleanup: Unit) -> None:
+        self.server_setup = server_setup
+        self.client_setup = client_setup
+        self.server_cleanup = server_cleanup
+
+    def warm_up(self) -> list[Step]:
+        """Return the steps that precede the first burst."""
+        return self.steps(WARM_UP_CLIENTS, self.warm_up_units)
+
+    def steps(self, clients: int, units: int) -> list[Step]:
+        """Return the next steps: at least two, with about `units` units in total."""
+        return [list(map(self._next, range(clients))) for _ in range(max(2, units // clients))]
+
+    def _next(self, client: int) -> Request:
+        raise NotImplementedError
+
+
+class Synthetic(Traffic):
+    """Generates each unit anew, because a repeated write may change nothing."""
+
+    def __init__(self, workload: Workload, is_sharded: bool = False) -> None:
+        super().__init__(workload.server_setup, workload.client_setup, workload.server_cleanup)
+        self._unit = (workload.sharded_unit if is_sharded else None) or workload.unit
+        self._rng = Random(0)
+        self._count = itertools.count()
+
+    def _next(self, client: int) -> Request:
+        # The sequence of units is the same for any number of clients.
+        unit = self._unit(self._rng, next(self._count) // WARM_UP_CLIENTS)
+        return encoded(client, unit_slot(unit), unit)
+
+
+class Recorded(Traffic):
+    """Each client repeats a recording with keys of its own."""
+
+    burst_units = 200
+
+    def __init__(self, recording: Recording, clients: int) -> None:
+        super().__init__(recording.server_setup, recording.client_setup, [])
+        self._requests = [encoded(0, 0, unit) for unit in recording.units]
+        self._cycles = [itertools.cycle(self._copy(client)) for client in range(clients)]
+
+    def warm_up(self) -> list[Step]:
+        """Spread the clients over the recording, so that all bursts have a similar mix."""
+        clients, length = len(self._cycles), len(self._requests)
+        return [
+            list(map(self._next, range(position * clients // length, clients)))
+            for position in range(length)
+        ]
+
+    def _copy(self, client: int) -> Iterator[Request]:
+        tag = client_tag(client)
+        for each in self._requests:
+            yield each._replace(
+                client=client, slot=slot_of(tag), data=each.data.replace(PREFIX, tag)
+            )
+
+    def _next(self, client: int) -> Request:
+        return next(self._cycles[client])
+
+
+def traffic_of(name: str, clients: int, is_sharded: bool) -> Traffic:
+    """Return an application workload for at most `clients` clients."""
+    if name in PROGRAMS:
+        return Recorded(recording_of(name), clients)
+    [workload] = [each for each in WORKLOADS if each.name == name]
+    return Synthetic(workload, is_sharded)
