@@ -21,7 +21,7 @@ ALWAYS_WRITES = "rate limiter"  # each of its turns makes one log entry
 LEFT_OUT = "# CPU in bursts leaves out checkpoints, compaction, AOF rewrites and periodic fsyncs"
 ENTRY_PARTITIONS = 24
 ENTRY_SETS = 8  # as many as a node leads partitions
-ENTRY_STEPS = 30  # in a burst
+ENTRY_STEPS = 10  # in a burst
 MANY_PARTITIONS = dataclasses.replace(
     CLUSTER,
     respkv=lambda build, home: RespkvNodes(
@@ -42,12 +42,13 @@ def fixed_cost_us(one: list[Cost], other: list[Cost]) -> float | None:
 
     The result is None unless the numbers differ by half, because noise would dominate it.
     """
-    (cpu, turns), (other_cpu, other_turns) = (
-        map(interquartile_mean, zip(*costs, strict=True)) for costs in (one, other)
-    )
+    turns, other_turns = (interquartile_mean(cost.turns for cost in each) for each in (one, other))
     if max(turns, other_turns) <= 1.5 * min(turns, other_turns):
         return None
-    return (cpu - other_cpu) / (turns - other_turns)
+    pairs = zip(one, other, strict=True)
+    return interquartile_mean(first.cpu_us - second.cpu_us for first, second in pairs) / (
+        turns - other_turns
+    )
 
 
 class _Figures:
@@ -95,13 +96,14 @@ def _bursts(
 
 
 def _add_costs(figures: _Figures, label: str, by_build: dict[Build, list[Cost]]) -> None:
+    """Compare each burst with the first build's, so that a drift of the machine's speed cancels."""
     base = next(iter(by_build))
+    base_us = interquartile_mean(cost.cpu_us for cost in by_build[base])
     for build, costs in by_build.items():
-        cpu_us = interquartile_mean(cost.cpu_us for cost in costs)
-        figures.add("CPU per unit", label, "µs", build, cpu_us)
+        pairs = zip(costs, by_build[base], strict=True)
+        ratio = interquartile_mean(own.cpu_us / other.cpu_us for own, other in pairs)
+        figures.add("CPU per unit", label, "µs", build, base_us * ratio)
         if build.is_redis == base.is_redis:
-            pairs = zip(costs, by_build[base], strict=True)
-            ratio = interquartile_mean(own.cpu_us / other.cpu_us for own, other in pairs)
             figures.add(f"CPU relative to {base.name}", label, "%", build, 100 * ratio)
         if turns := interquartile_mean(cost.turns for cost in costs):
             figures.add("units per turn (respkv: per entry)", label, "", build, 1 / turns)

@@ -36,7 +36,7 @@ def encoded(client: int, slot: int, unit: Unit) -> Request:
 class Traffic:
     """An endless workload. Every server must receive all of its steps, in order."""
 
-    burst_units = 600
+    burst_units = 240
     warm_up_units = 10_000
 
     def __init__(self, server_setup: Unit, client_setup: Unit, server_cleanup: Unit) -> None:
@@ -74,7 +74,7 @@ class Synthetic(Traffic):
 class Recorded(Traffic):
     """Each client repeats a recording with keys of its own."""
 
-    burst_units = 200
+    burst_units = 120
 
     def __init__(self, recording: Recording, clients: int) -> None:
         super().__init__(recording.server_setup, recording.client_setup, [])

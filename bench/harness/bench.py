@@ -27,7 +27,7 @@ class Bench:
     keys: Collection[int] = ()  # sizes for the scenarios of bench/storage; empty for their own
     # For the scenarios of bench/cpu:
     clients: Sequence[int] = (1, 5, 20)
-    bursts: int = 20  # in a round, for each build, workload and number of clients
+    bursts: int = 40  # in a round, for each build, workload and number of clients
     appendfsync: str = "everysec"
     tls: bool = False
 
