@@ -23,6 +23,10 @@ class Clock:
         """Return monotonic time in milliseconds, from an arbitrary origin."""
         raise NotImplementedError
 
+    def fast_monotonic_ms(self) -> int:
+        """Like `monotonic_ms`, but it may repeat its last result as the wall clock is set back."""
+        return self.monotonic_ms()
+
 
 class Rng(Protocol):
     """A source of random integers."""

@@ -20,7 +20,7 @@ PACKAGE = ROOT / "respkv"
 
 ROWS = {
     "semantics": -1,
-    "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
+    "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "buffers": 0, "system": 0,
     "log": 1, "storage": 2, "client": 3, "wire": 3, "keyspace": 3,
     "commands": 4, "consensus": 4, "cluster": 4,
     "acl": 5, "scripts": 6, "replica": 7, "network": 8, "node": 9, "remote": 9, "admin": 10,
@@ -151,7 +151,7 @@ def test_the_core_imports_no_io_clock_or_randomness() -> None:
         roots = {name.split(".")[0] for name in imports_of(path)}
         if layer in SANS_IO:
             assert not roots & IO_MODULES, f"{path} imports {roots & IO_MODULES}"
-        if layer == "log" and path.name not in ("filesystem.py", "direct.py"):
+        if layer == "log" and path.name not in ("filesystem.py", "file_io.py"):
             assert not roots & IO_MODULES, f"{path} imports {roots & IO_MODULES}"
 
 

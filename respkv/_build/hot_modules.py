@@ -5,7 +5,7 @@ references to compiled ones corrupt memory (mypyc 2.4).
 """
 
 EACH_COMMAND = {  # compiled with optimization
-    "": ("clock",),
+    "": ("buffers", "clock"),
     "commands/": ("lists", "strings"),
     "commands/generic/": ("once",),
     "keyspace/": (
@@ -56,7 +56,7 @@ OTHERS = {
         *("encoding_limits", "feed", "field_deadlines", "hash", "list", "list_block", "set"),
         *("memory_estimate", "stream", "stream_node", "values", "zset", "zset_index"),
     ),
-    "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),
+    "log/": ("batch_reader", "entry_index", "file_io", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),
     "network/peer/": (
         *("fault_hook", "link", "protocol", "publish_queue", "send_queue"),
@@ -72,9 +72,9 @@ OTHERS = {
     "node/routing/": ("fan_out",),
     "node/runtime/": ("fsync", "fsync_process", "no_peers"),
     "node/stats/": ("counters",),
-    "replica/": ("admission", "cluster_time", "log_writer", "principal", "replica", "runtime"),
+    "replica/": ("admission", "cluster_time", "log_writer", "node_storage", "principal", "replica", "runtime"),
     "replica/apply/": ("effects_log", "poison_entries", "speculative_run"),
-    "replica/core/": ("blocking", "forwarding", "log_clock", "read_index_queue"),
+    "replica/core/": ("blocking", "expiry", "forwarding", "log_clock", "read_index_queue"),
     "replica/protocol/": ("codec", "forward"),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke", "lua_state", "lua_values"),

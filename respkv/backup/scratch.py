@@ -9,7 +9,8 @@ from respkv.backup.errors import BackupError
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
 from respkv.keyspace.keyspace import Keyspace
-from respkv.log.filesystem import RealFile, RealFileSystem
+from respkv.log.file_io import RealFile
+from respkv.log.filesystem import RealFileSystem
 from respkv.steps import Result, Steps, complete
 from respkv.storage.compaction import compacting, needs_compaction
 from respkv.storage.records import Records
@@ -98,7 +99,7 @@ class _AnonymousFiles(RealFileSystem):
     def open(self, path: str, create: bool = False) -> RealFile:
         if path not in self._files:
             self._files[path] = tempfile.TemporaryFile(dir=scratch_directory())  # noqa: SIM115
-        return _BorrowedFile(self._files[path].fileno())
+        return RealFile(self._files[path].fileno(), closes_fd=False)  # its only reference
 
     def remove(self, path: str) -> None:
         if path in self._files:
@@ -107,8 +108,3 @@ class _AnonymousFiles(RealFileSystem):
     def remove_all(self) -> None:
         for path in list(self._files):
             self.remove(path)
-
-
-class _BorrowedFile(RealFile):
-    def close(self) -> None:
-        """Keep the descriptor: it is the only reference to the file."""

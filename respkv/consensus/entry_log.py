@@ -7,6 +7,7 @@ WAL.
 from bisect import bisect_left
 from typing import Final
 
+from respkv.consensus.messages import NO_ENTRIES
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 
@@ -62,6 +63,12 @@ class EntryLog:
             return self.base_term if index == self.base_index else 0
         return self._run_terms[bisect_left(self._run_ends, index)]
 
+    def at(self, index: int) -> Entry:
+        """Return a cached entry."""
+        if index <= self.evicted_index:
+            raise InvariantViolation(f"entry {index} is not cached")
+        return self._entries[index - self.evicted_index - 1]
+
     def slice(self, first: int, last: int) -> list[Entry]:
         """Return the cached entries first..last, inclusive."""
         base = self.evicted_index + 1
@@ -92,6 +99,8 @@ class EntryLog:
 
     def pop_unwritten(self) -> list[Entry]:
         """Return the entries appended since the last call; the caller writes them to the WAL."""
+        if self._returned_index == self.last_index:
+            return NO_ENTRIES
         entries = self.slice(self._returned_index + 1, self.last_index)
         self._returned_index = self.last_index
         return entries

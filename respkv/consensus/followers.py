@@ -18,12 +18,29 @@ class Electorate:
         reached.sort()
         return reached[(len(reached) - 1) // 2]
 
+    def majority_match(self, own: int) -> int:
+        """Return the `majority` of the match indexes, without allocating."""
+        highest = own if self._is_on_majority(own, own) else 0
+        for each in self.followers:
+            if each.match > highest and self._is_on_majority(each.match, own):
+                highest = each.match
+        return highest
+
+    def _is_on_majority(self, index: int, own: int) -> bool:
+        margin = 0
+        if self._has_leader:
+            margin = 1 if own >= index else -1
+        for each in self.followers:
+            margin += 1 if each.match >= index else -1
+        return margin > 0
+
 
 class Followers:
     """The progress of every voter and learner except the leader; empty on a non-leader."""
 
     def __init__(self, node_id: int) -> None:
         self.progress: dict[int, Progress] = {}
+        self.all: list[Progress] = []  # its values, which are faster to iterate
         self._node_id = node_id
         self._electorates: list[Electorate] = []
 
@@ -35,7 +52,8 @@ class Followers:
                 del self.progress[peer]
         for peer in peers:
             if peer != self._node_id and peer not in self.progress:
-                self.progress[peer] = Progress(next_index)
+                self.progress[peer] = Progress(peer, next_index)
+        self.all = list(self.progress.values())
         self._electorates = [
             Electorate(
                 [self.progress[voter] for voter in voters if voter != self._node_id],
@@ -46,7 +64,7 @@ class Followers:
 
     def clear(self) -> None:
         """Discard all progress when leadership begins or ends."""
-        self.progress = {}
+        self.progress, self.all = {}, []
         self._electorates = []
 
     def majority_match(self, own: int) -> int:
@@ -57,7 +75,7 @@ class Followers:
         """
         lowest = -1
         for electorate in self._electorates:
-            index = electorate.majority([each.match for each in electorate.followers], own)
+            index = electorate.majority_match(own)
             if lowest < 0 or index < lowest:
                 lowest = index
         return lowest

@@ -14,7 +14,8 @@ class Progress:
     match, appends are pipelined.
     """
 
-    def __init__(self, next_index: int) -> None:
+    def __init__(self, peer: int, next_index: int) -> None:
+        self.peer = peer
         self.match = 0
         self.next = next_index
         self.commit_sent = 0  # the last commit index sent to the follower

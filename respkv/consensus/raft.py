@@ -86,6 +86,7 @@ class Raft:
         self.paired = False  # `PairHeartbeats` sends the heartbeats for quiescent followers
         self.semantics: int = SEMANTICS  # of the entries it appends; constant while `is_held`
         self._ready = Ready()
+        self._recycled: Ready | None = None
         self._protected_index = 0  # known to have been committed before the last restart
         self._persisted_index = self.log.last_index
         self._transfer_to = 0  # the target of a pending leadership transfer
@@ -126,6 +127,7 @@ class Raft:
         self.electorates = [voters]
         self.learners: list[int] = []
         self._is_voter = True
+        self.is_alone = False  # the only voter, and there are no learners
         # (term, index) of the last entry when this member was removed; see `_handle_vote_request`.
         self.removed_at = (0, 0)
         self._configure()
@@ -313,7 +315,7 @@ class Raft:
         if self.is_transferring:
             raise NotReady
         entry = self._append_own(time_ms, payload, kind)
-        if for_follower in self._followers.progress:
+        if for_follower and for_follower in self._followers.progress:
             self._followers.progress[for_follower].awaits = entry.index
         return entry
 
@@ -466,15 +468,26 @@ class Raft:
     def ready(self) -> Ready | None:
         """Return the work that has accumulated since the last call, or None if there is none."""
         if self.role == LEADER:
-            for peer, progress in self._followers.progress.items():
-                self._send_appends(peer, progress)
-            self._advance_transfer()
+            for progress in self._followers.all:
+                self._send_appends(progress.peer, progress)
+            if self._transfer_to:
+                self._advance_transfer()
         ready = self._ready
         ready.entries = self.log.pop_unwritten()
         if ready.is_empty():
             return None
-        self._ready = Ready()
+        self._ready = Ready() if self._recycled is None else self._recycled
+        self._recycled = None
         return ready
+
+    def recycle(self, ready: Ready) -> None:
+        """Take back a result of `ready` that has been processed, which saves its allocation."""
+        ready.clear()
+        self._recycled = ready
+
+    def has_messages(self) -> bool:
+        """Return whether messages have accumulated since the last call of `ready`."""
+        return len(self._ready.messages) > 0
 
     # --- membership (thesis, chapter 4) --------------------------------------------------------
 
@@ -540,6 +553,7 @@ class Raft:
         self.electorates = configuration.electorates()
         self.learners = configuration.learners
         self._is_voter = self.node_id in self.voters
+        self.is_alone = self.voters == [self.node_id] and not self.learners
         if self.role == LEADER:
             # End the lease: after two changes, a majority of the old configuration may share no
             # voter with the current one, and could elect another leader.
@@ -857,7 +871,7 @@ class Raft:
                 index=previous,
                 log_term=self.log.term_at(previous),
                 commit=self.commit_index,
-                entries=entries[:count],
+                entries=entries if count == len(entries) else entries[:count],
             )
         )
         progress.sent(previous + count, size)
@@ -966,8 +980,8 @@ class Raft:
         index = self._followers.majority_match(self._persisted_index)
         if index > self.commit_index and self.log.term_at(index) == self.term:
             self._commit_to(index)
-            for peer, progress in self._followers.progress.items():
-                self._notify_commit(peer, progress)
+            for progress in self._followers.all:
+                self._notify_commit(progress.peer, progress)
             if not self._is_voter and self.configuration_is_committed:
                 self._become_follower(self.term, 0)  # this leader has been removed (thesis 4.2.2)
 

@@ -1,6 +1,6 @@
 """The output of `Raft`: state to persist, messages to send and confirmed reads."""
 
-from respkv.consensus.messages import Message
+from respkv.consensus.messages import NO_ENTRIES, Message
 from respkv.entry import Entry
 
 
@@ -27,9 +27,19 @@ class Ready:
         return not (
             self.entries
             or self.messages
-            or self.hard_state
+            or self.hard_state is not None
             or self.messages_after_sync
             or self.reads
             or self.snapshot_peers
             or self.lagging
         )
+
+    def clear(self) -> None:
+        """Make the batch empty. The list of entries stays intact, as the WAL may still hold it."""
+        self.hard_state, self.entries = None, NO_ENTRIES
+        if self.messages:
+            self.messages.clear()
+        if self.messages_after_sync:
+            self.messages_after_sync.clear()
+        if self.reads or self.snapshot_peers or self.lagging:
+            self.reads, self.snapshot_peers, self.lagging = [], [], []

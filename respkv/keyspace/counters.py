@@ -9,7 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
-from respkv.storage.word_array import COMPILED
+from respkv.buffers import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

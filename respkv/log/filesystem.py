@@ -1,14 +1,13 @@
 """The `FileSystem` and `File` implementations that use the operating system."""
 
 import contextlib
-import errno
 import mmap
 import os
 import time
 from typing import Final
 
-from respkv.log.direct import NO_DIRECT_WRITES, DirectFile, read_past_cache
-from respkv.log.files import NOTHING_STAGED, DirectoryLocked, File
+from respkv.log.file_io import NO_DIRECT_WRITES, DirectFile, RealFile, read_past_cache
+from respkv.log.files import DirectoryLocked, File
 from respkv.system import system
 
 # How long to wait for a locked directory. If the owner is alive, wait briefly, as it may just have
@@ -16,76 +15,6 @@ from respkv.system import system
 # a killed one must finish its disk write, and get the CPU time to free its memory.
 KILLED_SECONDS: Final = 1.0
 LEFT_BEHIND_SECONDS: Final = 60.0
-# The kernel would write everything at once, much later, and the WAL's syncs would wait behind that.
-WRITEBACK_BYTES: Final = 1 << 20
-
-
-class RealFile:
-    """A file that uses buffered I/O through the page cache."""
-
-    def __init__(self, fd: int) -> None:
-        self.fd = fd
-        self._dirty_bytes = 0
-
-    def read_at(self, offset: int, size: int) -> bytes:
-        """Return up to `size` bytes."""
-        data = system.read_at(self.fd, size, offset)
-        if len(data) == size:
-            return data
-        parts = [data]  # a single call returns at most 2 GiB
-        while data:
-            size -= len(data)
-            offset += len(data)
-            data = system.read_at(self.fd, size, offset)
-            parts.append(data)
-        return b"".join(parts)
-
-    def write_at(self, offset: int, data: bytes) -> None:
-        """Write all of `data`, or raise OSError."""
-        written = system.write_at(self.fd, data, offset)
-        if written != len(data):
-            view = memoryview(data)
-            while written < len(data):
-                more = system.write_at(self.fd, view[written:], offset + written)
-                if more == 0:
-                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-                written += more
-        self._dirty_bytes += written
-        if self._dirty_bytes >= WRITEBACK_BYTES:
-            self._dirty_bytes = 0
-            if written < WRITEBACK_BYTES:  # for more, even starting takes long
-                system.start_writeback(self.fd)
-
-    def allocate(self, size: int) -> None:
-        """Extend an empty file to `size` zero bytes and reserve disk space for them."""
-        system.allocate(self.fd, size)
-
-    def stage_at(self, offset: int, data: bytes) -> None:
-        """Write all of `data` now."""
-        self.write_at(offset, data)
-
-    def staged(self) -> tuple[int, memoryview]:
-        """Return nothing: this file stages no data."""
-        return NOTHING_STAGED
-
-    def staged_written(self) -> None:
-        """Do nothing: this file stages no data."""
-
-    def write_staged(self) -> None:
-        """Do nothing: this file stages no data."""
-
-    def size(self) -> int:
-        """Return the file's length in bytes."""
-        return os.fstat(self.fd).st_size
-
-    def datasync(self) -> None:
-        """Make everything written so far durable."""
-        system.datasync(self.fd)
-
-    def close(self) -> None:
-        """Close the file without a sync."""
-        fd, self.fd = self.fd, -1  # the descriptor number may be reused for another file
-        os.close(fd)
 
 
 class RealFileSystem:

@@ -4,6 +4,9 @@ import struct
 from typing import Final
 from zlib import crc32
 
+from librt.strings import BytesWriter, write_u16_le, write_u32_le, write_u64_le
+
+from respkv.buffers import COPIED_BYTES_MAX
 from respkv.entry import Entry
 
 SEGMENT_MAGIC: Final = b"RESPKVW1"
@@ -15,8 +18,7 @@ BATCH_HEADER: Final = struct.Struct("<IIQQQII")
 BATCH_MAGIC: Final = 0x48435442  # "BTCH"
 BATCH_ALIGNMENT: Final = 8
 _PADDINGS: Final = [bytes(size) for size in range(BATCH_ALIGNMENT)]
-# Up to this size, joining is cheaper than one crc32 call per buffer
-_JOINED_BYTES_MAX: Final = 32 << 10
+_crc32: Final = crc32  # compiled code would look it up each time
 SALT_AT: Final = 8  # offset of the salt in a batch header
 _BATCH_CHECKED: Final = struct.Struct("<QQQQII")  # offset, salt, LSN, durable LSN, bytes, records
 
@@ -29,7 +31,6 @@ RESTART: Final = 6
 CONFIGURATION: Final = 7
 
 ENTRY_HEAD: Final = struct.Struct("<BIQQQBHI")  # type partition term index time kind semantics size
-_pack_entry_head: Final = ENTRY_HEAD.pack
 HARD_STATE_BODY: Final = struct.Struct("<BIQQ")  # type, partition, term, vote
 SNAPSHOT_BODY: Final = struct.Struct("<BIQQ")  # type (SNAPSHOT or RESTART), partition, index, term
 CHECKPOINT_BODY: Final = struct.Struct("<BIQQQQQ")  # ..., term, vote, snapshot index, term, last
@@ -112,17 +113,21 @@ Record = LoggedEntry | HardState | SnapshotMark | Checkpoint | Dropped | Configu
 
 def pack_entry_head(partition: int, entry: Entry) -> bytes:
     """Return the header of an entry record; the payload follows it."""
-    head: bytes = _pack_entry_head(
-        ENTRY,
-        partition,
-        entry.term,
-        entry.index,
-        entry.time_ms,
-        entry.kind,
-        entry.semantics,
-        len(entry.payload),
-    )
-    return head
+    out = BytesWriter()
+    out.append(ENTRY)
+    write_u32_le(out, partition)
+    write_entry_fields(out, entry)
+    return out.getvalue()
+
+
+def write_entry_fields(out: BytesWriter, entry: Entry) -> None:
+    """Write an entry's header from the term on; peer messages have the same layout."""
+    write_u64_le(out, entry.term)
+    write_u64_le(out, entry.index)
+    write_u64_le(out, entry.time_ms)
+    out.append(entry.kind)
+    write_u16_le(out, entry.semantics)
+    write_u32_le(out, len(entry.payload))
 
 
 def pack_checkpoint(checkpoint: Checkpoint) -> bytes:
@@ -181,13 +186,29 @@ def pack_batch(
     size = 0
     for part in records:
         size += len(part)
-    if size <= _JOINED_BYTES_MAX:
-        records = [b"".join(records)]
-    checksum = crc32(_BATCH_CHECKED.pack(offset, salt, lsn, durable_lsn, size, count))
-    for part in records:
-        checksum = crc32(part, checksum)
-    head = BATCH_HEADER.pack(BATCH_MAGIC, checksum, salt, lsn, durable_lsn, size, count)
-    return b"".join([head] + records + [_PADDINGS[-size % BATCH_ALIGNMENT]])
+    out = BytesWriter()
+    write_u64_le(out, offset)  # checked, and then replaced by the magic number and the checksum
+    write_u64_le(out, salt)
+    write_u64_le(out, lsn)
+    write_u64_le(out, durable_lsn)
+    write_u32_le(out, size)
+    write_u32_le(out, count)
+    is_short = size <= COPIED_BYTES_MAX
+    if is_short:
+        for part in records:
+            out.write(part)
+    checksum = _crc32(out.getvalue())
+    if not is_short:
+        for part in records:
+            checksum = _crc32(part, checksum)
+    for at in range(4):
+        out[at] = BATCH_MAGIC >> 8 * at & 0xFF
+        out[4 + at] = checksum >> 8 * at & 0xFF
+    padding = _PADDINGS[-size % BATCH_ALIGNMENT]
+    if not is_short:
+        return b"".join([out.getvalue(), *records, padding])
+    out.write(padding)
+    return out.getvalue()
 
 
 class Batch:

@@ -100,7 +100,7 @@ class Recovery:
                     if partition is not None and entry.index == partition.snapshot_index + 1:
                         # Every entry still needed is in this segment or later
                         self._forget(segment, number)
-                    segment.note_entries(number, entry.index, len(entry.payload))
+                    segment.note_entries(number, entry.index)
                 elif isinstance(record, Dropped) or (
                     isinstance(record, SnapshotMark) and record.restarts
                 ):

@@ -45,6 +45,13 @@ def segment_names(fs: FileSystem, directory: str) -> list[str]:
     return [name for name in fs.names(directory) if segment_number(name)]
 
 
+class Pin:
+    """A partition's hold on a segment, up to the highest index there."""
+
+    def __init__(self) -> None:
+        self.index = 0
+
+
 class Segment:
     """One segment file; `salt` is 0 if it has no header for its current number yet."""
 
@@ -58,19 +65,18 @@ class Segment:
         self.end = FIRST_BATCH_AT  # where the valid batches end
         self.later: list[Batch] = []  # valid batches after a broken or missing one
         self.stray_lsn = 0  # LSN of a first batch whose segment header is missing
-        self.last_indexes: dict[int, int] = {}  # partition → highest index here
-        self.entry_bytes: dict[int, int] = {}  # partition → payload bytes of its entries here
+        self.pins: dict[int, Pin] = {}  # by partition
 
-    def note_entries(self, partition: int, last_index: int, size: int) -> None:
+    def note_entries(self, partition: int, last_index: int) -> None:
         """Record entries of a partition; they pin the segment until a snapshot covers them."""
-        if last_index > self.last_indexes.get(partition, 0):
-            self.last_indexes[partition] = last_index
-        self.entry_bytes[partition] = self.entry_bytes.get(partition, 0) + size
+        pin = self.pins.get(partition)
+        if pin is None:
+            pin = self.pins[partition] = Pin()
+        pin.index = max(pin.index, last_index)
 
     def forget(self, partition: int) -> None:
         """Record that the partition no longer needs any entry in this segment."""
-        self.last_indexes.pop(partition, None)
-        self.entry_bytes.pop(partition, None)
+        self.pins.pop(partition, None)
 
 
 def read_segment(fs: FileSystem, directory: str, name: str) -> Segment:

@@ -188,7 +188,7 @@ class Wal:
             size += len(head) + len(payload)
         self._records_count += len(entries)
         self._records_bytes += size
-        self._added.append((ENTRY, state, size, 0, entries, 0))
+        self._added.append((ENTRY, state, 0, 0, entries, 0))
 
     def add_snapshot(self, partition: int, index: int, term: int) -> None:
         """Add a record that a durable snapshot covers the partition's log up to (index, term).
@@ -253,9 +253,9 @@ class Wal:
         self._records = []
         self._records_count = self._records_bytes = 0
         self._added = []
-        for state, index, payload in self._configurations:
+        while self._configurations:
+            state, index, payload = self._configurations.pop(0)
             state.record_configuration(index, payload)
-        self._configurations = []
         self._write_batch(records, count, stage)
         self._sealed = False
         return lsn
@@ -361,7 +361,7 @@ class Wal:
             if entries[0].index == state.snapshot_index + 1:
                 # Every entry still needed is in this batch or later
                 self._release(state.partition, lsn)
-            self._segments[-1].note_entries(state.partition, state.last_index, first)
+            self._segments[-1].note_entries(state.partition, state.last_index)
         elif kind == HARD_STATE:
             state.term, state.vote = first, second
         elif kind == SNAPSHOT:
@@ -405,7 +405,7 @@ class Wal:
 
         Call this between batches. Return False if there is no disk space for another segment.
         """
-        if self._segments[-1].entry_bytes:
+        if self._segments[-1].pins:
             try:
                 self._roll(0)
             except DiskFull:
@@ -517,9 +517,9 @@ class Wal:
             self._fs.sync_directory(self._directory)
 
     def _is_covered(self, segment: Segment) -> bool:
-        for partition, index in segment.last_indexes.items():
+        for partition, pin in segment.pins.items():
             state = self._partitions.get(partition)
-            if state is None or index > state.snapshot_index:
+            if state is None or pin.index > state.snapshot_index:
                 return False
         return True
 
@@ -529,8 +529,9 @@ class Wal:
             return []
         return [
             partition
-            for partition, index in self._segments[0].last_indexes.items()
-            if partition in self._partitions and index > self._partitions[partition].snapshot_index
+            for partition, pin in self._segments[0].pins.items()
+            if partition in self._partitions
+            and pin.index > self._partitions[partition].snapshot_index
         ]
 
     # --- disk space --------------------------------------------------------------------------

@@ -44,7 +44,7 @@ class ClusterTime:
         wall_ms = self._clock.now_ms()
         if not self._is_checked:
             return wall_ms
-        agreed_ms = self._clock.monotonic_ms() + self._origin_ms
+        agreed_ms = self._clock.fast_monotonic_ms() + self._origin_ms
         # The wall clock may have jumped since the nodes last compared their clocks.
         if self._follows_wall and abs(wall_ms - agreed_ms) <= SKEW_MAX_MS:
             return wall_ms

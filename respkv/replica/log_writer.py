@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from respkv.consensus.messages import Message
 from respkv.consensus.ready import Ready
+from respkv.entry import Entry
 from respkv.log.spares import DiskFull
 from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
@@ -20,9 +21,16 @@ class LogClient:
         self.partition = partition
         self.is_dropped = False  # see `LogWriter.drop`
         self.is_touched = False  # `flush` will be called when the turn ends
+        self.is_due = False  # `advance` will be called when the turn ends
+        self.last_added: Entry | None = None  # of the batch that is being collected
+        self.last_written: Entry | None = None  # of the batch that is not durable yet
 
     def flush(self) -> None:
         """Propose this turn's commands, and pass Raft's output to the log writer."""
+        raise NotImplementedError
+
+    def advance(self) -> None:
+        """Act on what is committed or confirmed, after the turn's write."""
         raise NotImplementedError
 
     def send(self, message: Message) -> None:
@@ -30,7 +38,7 @@ class LogClient:
         raise NotImplementedError
 
     def persisted(self, term: int, index: int) -> bool:
-        """Handle the log becoming durable up to (term, index); return whether to `flush` again."""
+        """Handle the log becoming durable up to (term, index); return whether to `advance`."""
         raise NotImplementedError
 
 
@@ -39,7 +47,7 @@ class _Written:
 
     def __init__(self) -> None:
         self.lsn = 0
-        self.persisted: dict[int, tuple[LogClient, int, int]] = {}  # by partition; term, index
+        self.replicas: list[LogClient] = []  # those with entries
         self.messages: list[tuple[LogClient, Message]] = []
         self.then: list[Callable[[], None]] = []
 
@@ -56,11 +64,12 @@ class LogWriter:
         self.unawaited_lsn = 0  # the last batch that counted as durable without a sync
         self._touched: list[LogClient] = []
         self._touched_when_synced: list[LogClient] = []
+        self._due: list[LogClient] = []
         self._collected = _Written()
+        self._spare = _Written()  # empty, unless it is in flight
         self._has_records = False
         self._in_flight: _Written | None = None
         self._in_turn = False
-        self._completed = False  # a batch has become durable during this turn
         self._when_written: list[Callable[[], None]] = []
 
     @property
@@ -71,7 +80,7 @@ class LogWriter:
     @property
     def idle(self) -> bool:
         """Whether nothing waits to be written or synced."""
-        return self._in_flight is None and not self._has_records and not self._touched
+        return self._in_flight is None and not (self._has_records or self._touched or self._due)
 
     @property
     def syncing(self) -> bool:
@@ -86,7 +95,7 @@ class LogWriter:
             call()
 
     def touch(self, replica: LogClient) -> None:
-        """Schedule `replica.flush()` for the end of this turn."""
+        """Schedule `replica.flush()` and `replica.advance()` for the end of this turn."""
         if not replica.is_touched:
             replica.is_touched = True
             if not self._touched and not self._in_turn:
@@ -108,10 +117,12 @@ class LogWriter:
         if ready.entries:
             self._wal.add_entries(replica.partition, ready.entries)
             self._has_records = True
-            if self._in_flight is not None:
-                self._forget_replaced(self._in_flight, replica.partition, ready.entries[0].index)
-            last = ready.entries[-1]
-            collected.persisted[replica.partition] = (replica, last.term, last.index)
+            written = replica.last_written
+            if written is not None and written.index >= ready.entries[0].index:
+                replica.last_written = None  # overwritten during its sync, so never durable
+            if replica.last_added is None:
+                collected.replicas.append(replica)
+            replica.last_added = ready.entries[-1]
         for message in ready.messages_after_sync:
             collected.messages.append((replica, message))
 
@@ -132,8 +143,7 @@ class LogWriter:
             self._wal.add_configuration(partition, index, configuration)
         self._has_records = True
         self._collected.then.append(then)
-        if not self._in_turn:
-            self._runtime.request_end_of_turn()
+        self._runtime.request_end_of_turn()
 
     def drop(self, replica: LogClient, then: Callable[[], None]) -> None:
         """Delete a partition from the log; call `then` once that is durable.
@@ -142,49 +152,44 @@ class LogWriter:
         """
         for written in (self._collected, self._in_flight):
             if written is not None:
-                written.persisted.pop(replica.partition, None)
                 written.messages = [each for each in written.messages if each[0] is not replica]
         for touched in (self._touched, self._touched_when_synced):
             if replica in touched:
                 touched.remove(replica)
         replica.is_touched = False
         replica.is_dropped = True
+        replica.last_added = replica.last_written = None
         self._wal.drop_partition(replica.partition)
         self._has_records = True
         self._collected.then.append(then)
-        if not self._in_turn:
-            self._runtime.request_end_of_turn()
-
-    def _forget_replaced(self, written: _Written, partition: int, first_index: int) -> None:
-        """Do not report entries as durable that were overwritten during their sync."""
-        promised = written.persisted.get(partition)
-        if promised is not None and promised[2] >= first_index:
-            del written.persisted[partition]
+        self._runtime.request_end_of_turn()
 
     def end_turn(self) -> None:
-        """Flush every touched replica, then write and sync their records.
+        """Flush every touched replica, write and sync their records, and let the replicas advance.
 
-        If the records become durable immediately, a second pass applies them. There is no third
-        pass: follow-up work (the next expiry sweep, more of a long recovery) waits for the next
-        turn, so that clients are served in between.
+        Follow-up work (the next expiry sweep, more of a long recovery) waits for the next turn, so
+        that clients are served in between.
         """
         self._in_turn = True
-        self._completed = False
-        self._flush()
-        if self._completed:
-            self._flush()
+        touched, self._touched = self._touched, []
+        for replica in touched:
+            replica.is_touched = False
+            replica.flush()
+            self._make_due(replica)
+        self._write()
+        for replica in self._due:
+            replica.is_due = False
+            if not replica.is_dropped:
+                replica.advance()
+        self._due.clear()
         self._in_turn = False
         if self._touched:
             self._runtime.request_end_of_turn()
 
-    def _flush(self) -> None:
-        touched = self._touched
-        self._touched = []
-        for replica in touched:
-            replica.is_touched = False
-        for replica in touched:
-            replica.flush()
-        self._write()
+    def _make_due(self, replica: LogClient) -> None:
+        if not replica.is_due:
+            replica.is_due = True
+            self._due.append(replica)
 
     def sync_in_background(self) -> None:
         """Start a sync for `appendfsync everysec` or WAITAOF, unless one is in progress."""
@@ -204,7 +209,9 @@ class LogWriter:
             waiting, self._touched_when_synced = self._touched_when_synced, []
             for replica in waiting:
                 self.touch(replica)
-        if self._in_flight is None and (self._has_records or self._collected.messages):
+        if (self._due and not self._in_turn) or (
+            self._in_flight is None and (self._has_records or self._collected.messages)
+        ):
             self._runtime.request_end_of_turn()
 
     def _write(self) -> None:
@@ -213,8 +220,8 @@ class LogWriter:
         written = self._collected
         if not self._has_records:
             # Nothing is being written, so nothing is left to wait for.
-            if written.messages or written.persisted:
-                self._collected = _Written()
+            if written.messages:
+                self._collected, self._spare = self._spare, written
                 self._complete(written)
             return
         if not self.wait_for_sync and self._wal.would_sync():
@@ -224,11 +231,14 @@ class LogWriter:
             written.lsn = self._wal.write(self.wait_for_sync)
         except DiskFull:
             return  # the records wait for the next turn, and so do their replies
-        self._collected = _Written()
+        self._collected, self._spare = self._spare, written
         self._has_records = False
-        when_written, self._when_written = self._when_written, []
-        for call in when_written:
-            call()
+        for replica in written.replicas:
+            replica.last_written, replica.last_added = replica.last_added, None
+        if self._when_written:
+            when_written, self._when_written = self._when_written, []
+            for call in when_written:
+                call()
         if self.wait_for_sync:
             self.syncing_lsn = written.lsn
             self._in_flight = written
@@ -238,11 +248,16 @@ class LogWriter:
             self._complete(written)
 
     def _complete(self, written: _Written) -> None:
-        self._completed = True
-        for replica, message in written.messages:
-            replica.send(message)
-        for replica, term, index in written.persisted.values():
-            if replica.persisted(term, index):
-                self.touch(replica)
-        for then in written.then:
-            then()
+        if written.messages:
+            for replica, message in written.messages:
+                replica.send(message)
+            written.messages.clear()
+        for replica in written.replicas:
+            last, replica.last_written = replica.last_written, None
+            if last is not None and replica.persisted(last.term, last.index):
+                self._make_due(replica)
+        written.replicas.clear()
+        if written.then:
+            calls, written.then = written.then, []
+            for then in calls:
+                then()

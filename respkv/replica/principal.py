@@ -9,6 +9,7 @@ from typing import Final
 
 from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
+from respkv.commands.arguments import parse_int64
 from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
 from respkv.errors import CommandError
@@ -98,4 +99,4 @@ NODE: Final = Principal(b"", NEVER_RECHECKED)
 
 def read_principal(words: Argv) -> Principal:
     """Decode the result of `Principal.words`."""
-    return Principal(words[0], int(words[1]))
+    return Principal(words[0], parse_int64(words[1]))

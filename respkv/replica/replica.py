@@ -4,16 +4,16 @@ A command changes the keyspace only after its entry is committed, so there is no
 and no uncommitted state to hide. Batches with scripts are the exception: the leader executes them
 speculatively (`apply/speculative_run.py`).
 
-Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush` and `persisted`.
+Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush`, `persisted`
+and `advance`.
 """
 
 import logging
-from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from itertools import islice
 from typing import Final
 
+from respkv.buffers import concatenate
 from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER, Raft
@@ -28,7 +28,7 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
+from respkv.log.apply_marks import APPLIED, APPLYING, DIVERGED
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
@@ -54,6 +54,7 @@ logger = logging.getLogger("respkv")
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
+APPLIED_BYTES_MAX: Final = 16 << 10  # of entries that a sole voter keeps in memory
 POISON_ENTRY_SKIPPED: Final = b"ERR this command crashed every node that ran it, and was skipped"
 
 
@@ -85,7 +86,8 @@ class Replica(WritePath):
         self.damage: LogDamaged | None = None  # why the state is lost, until it can be replaced
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
-        self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
+        self._stored: list[Entry] = []  # the next entries to apply, read from the WAL; last first
+        self._cache_share = log_writer.wal.cache_share()
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
         self._split_partitions = keyspace.split.partitions  # as last reported to `peers`
         self.initial_databases = len(keyspace.databases)  # before the first entry of the log
@@ -130,6 +132,8 @@ class Replica(WritePath):
         if self.poison.tick() or has_work or not self.is_settled:
             self.log_writer.touch(self)
         self._advance_log_clock()
+        self._cache_share = self.log_writer.wal.cache_share()
+        self._compact_memory()
         self.sweep()
         self._abandon_stale_proposals()
         self._blocked.tick(self)
@@ -140,18 +144,7 @@ class Replica(WritePath):
             self._move_reads_to_batch()
 
     def flush(self) -> None:
-        """End the turn: propose its batch, start its ReadIndex round, and apply what committed.
-
-        The order of the phases matters:
-        - A new term is handled before proposing and applying: neither may use a keyspace that
-          holds the effects of an overwritten entry.
-        - Proposals and the ReadIndex round precede `_drain_raft`, which writes and sends them.
-        - Reads are served after `_drain_raft` has confirmed their round, and after `_advance_state`
-          has applied their index.
-        - Lost leadership is handled after that, as it moves all waiting reads into a batch.
-        - Waiting writes resume after applying has made room, and once the role is current.
-        - `_continue_proposing` follows all phases that can add commands, as expiry does.
-        """
+        """Before the turn's write: propose its batch, and start its ReadIndex round."""
         if self.is_script_running():
             return  # `flush` is called again when the script has finished
         self._handle_new_term()
@@ -160,12 +153,35 @@ class Replica(WritePath):
         if self.read_queue.has_open_round():
             self.runtime.has_readers = True
         self._drain_raft()
+
+    def advance(self) -> None:
+        """After the turn's write: apply what is committed, and serve the reads that are confirmed.
+
+        The order of the phases matters:
+        - A new term is handled before applying, as before proposing: neither may use a keyspace
+          that holds the effects of an overwritten entry.
+        - Reads are served after `_drain_raft` has confirmed their round, and after `_advance_state`
+          has applied their index.
+        - Lost leadership is handled after that, as it moves all waiting reads into a batch.
+        - Waiting writes resume after applying has made room, and once the role is current.
+        - `_continue_proposing` follows all phases that can add commands, as expiry does.
+        """
+        if self.is_script_running():
+            return
+        self._handle_new_term()
+        if self.raft.has_messages():  # about what the write has committed
+            self._drain_raft()
         self._advance_state()
         self._serve_reads()
         self._sync_role()
         self._report_leader()
         self._resume_writes()
-        self._compact_memory()
+        log = self.raft.log
+        if (
+            log.cached_bytes > (APPLIED_BYTES_MAX if self.is_sole_voter else self._cache_share)
+            or self.snapshot_index > log.base_index
+        ):
+            self._compact_memory()
         self._log_expiry()
         self._continue_proposing()
         self._reads_without_quorum = self.is_sole_voter and self.serving and not self.is_ahead
@@ -192,11 +208,15 @@ class Replica(WritePath):
             self._propose_batch()
 
     def _advance_state(self) -> None:
-        if self.raft.stored_commit_index > self.poison.marks[COMMITTED]:
-            self.poison.marks[COMMITTED] = self.raft.stored_commit_index
+        if self.raft.stored_commit_index > self.poison.committed_index:
+            self.poison.mark_committed(self.raft.stored_commit_index)
         if self.raft.role != LEADER:
             self._report_leader()  # clients that are refused below are redirected to it
-        self._apply_committed()
+        if self.applied_index < self.raft.commit_index:
+            was_serving = self.serving
+            self._apply_committed()
+            if self.serving and not was_serving:
+                self.log_writer.touch(self)  # reads and writes have waited for this
         if self.leading_term and not self.log_clock.is_set:
             self._advance_log_clock()
 
@@ -265,7 +285,8 @@ class Replica(WritePath):
             self._snapshot_peers.extend(ready.snapshot_peers)
         for number, read_index in ready.reads:
             self.read_queue.round_confirmed(number, read_index)
-        self.is_sole_voter = self.raft.voters == [self.raft.node_id] and not self.raft.learners
+        self.raft.recycle(ready)
+        self.is_sole_voter = self.raft.is_alone
 
     def _compact_memory(self) -> None:
         """Compact the in-memory log, and evict entries beyond this partition's cache share.
@@ -278,7 +299,7 @@ class Replica(WritePath):
             covered = min(covered, self.snapshot_index)
         if covered > self.raft.log.base_index:
             self.raft.compact(covered)
-        share = self.log_writer.wal.cache_share()
+        share = self._cache_share
         if self.raft.log.cached_bytes > share:
             self.raft.evict(share * 3 // 4)  # in bulk: each call shifts the rest of the list
 
@@ -403,7 +424,7 @@ class Replica(WritePath):
         if self._forwarder is not None and self._forwarder.arrived:
             self._forwarder.queue_arrived(self)
         if self.proposals.current.items and not keeps_collecting:
-            self._seal_batch(may_run_scripts=True)
+            self._seal_batch(in_flush=True)
             self.resolve_unproposed()
 
     def _awaits_speculation(self) -> bool:
@@ -449,7 +470,7 @@ class Replica(WritePath):
                 return False
             self._reads_without_quorum = False
             return self._executor.begin_run(self, batch)
-        payload, kind, node = b"".join(batch.payload), COMMANDS, 0
+        payload, kind, node = concatenate(batch.payload), COMMANDS, 0
         if batch.origin is not None:
             node, kind = batch.origin.sender, FORWARDED
             payload = with_origin(node, batch.origin.start, batch.origin.number, payload)
@@ -575,9 +596,10 @@ class Replica(WritePath):
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
                 return
-            if not self._committed:
-                applied_commands += self._load_committed()
-            entry = self._committed[0]
+            if not self._stored and self.applied_index < self.raft.log.evicted_index:
+                self._read_stored()
+                applied_commands += DISK_READ_COMMANDS
+            entry = self._stored[-1] if self._stored else self.raft.log.at(self.applied_index + 1)
             runs = self._probe(entry) if self._needs_probe(entry) else None
             if self._entry_wait.is_waiting:
                 return
@@ -590,7 +612,8 @@ class Replica(WritePath):
                 if allowed is not entry:
                     self._refuse_poisoned(entry)
                 entry = allowed
-            self._committed.popleft()
+            if self._stored:
+                self._stored.pop()
             marks = self.poison.marks
             marks[APPLYING] = entry.index
             try:
@@ -632,7 +655,11 @@ class Replica(WritePath):
         runs = parse_entry(entry)
         probe = probe_entry(self.keyspace, entry, runs or [])
         if probe.cold:
-            self._probed_index = entry.index + look_ahead(probe, islice(self._committed, 1, None))
+            if self._stored:
+                following = self._stored[-2::-1]
+            else:
+                following = self.raft.log.slice(entry.index + 1, self.raft.commit_index)
+            self._probed_index = entry.index + look_ahead(probe, following)
             self._entry_wait.begin(probe, self._prefetched)
         return runs
 
@@ -650,17 +677,12 @@ class Replica(WritePath):
         if index > self.raft.commit_index:
             self.request_replication_progress()  # otherwise the next heartbeat brings the commit
 
-    def _load_committed(self) -> int:
-        """Fetch the next entries to apply; return the cost of doing so, counted in commands."""
+    def _read_stored(self) -> None:
         first, last, log = self.applied_index + 1, self.raft.commit_index, self.raft.log
-        if first > log.evicted_index:
-            self._committed.extend(log.slice(first, last))
-            return 0
         stored = self.log_writer.wal.read(self.partition, first, min(last, log.evicted_index))
         if not stored:
             raise InvariantViolation(f"entry {first} is needed, but a snapshot has replaced it")
-        self._committed.extend(stored)
-        return DISK_READ_COMMANDS
+        self._stored = stored[::-1]
 
     def _apply(self, entry: Entry, runs: list[CommandRun] | None) -> int:
         """Apply one committed entry and answer its clients; return its cost, in commands."""
@@ -704,9 +726,10 @@ class Replica(WritePath):
         if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
         # A client gets the notifications of its own changes after the reply.
-        for outcome in outcomes or ():
-            if outcome.changed:
-                self.runtime.notifier.keys_changed(outcome.item[0], outcome.changed)
+        if outcomes is not None:
+            for outcome in outcomes:
+                if outcome.changed:
+                    self.runtime.notifier.keys_changed(outcome.item[0], outcome.changed)
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
@@ -1008,7 +1031,7 @@ class Replica(WritePath):
         self.notify_changes(None)
         self.applied_index, self.applied_term = index, term
         self.read_queue.forget_served()
-        self._committed.clear()
+        self._stored.clear()
         self._probed_index = 0
         self.poison.moved_to(index)
         self.poison.marks[DIVERGED] = 0

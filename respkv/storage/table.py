@@ -8,9 +8,9 @@ import ctypes
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import COMPILED
 from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
 from respkv.storage.word_array import (
-    COMPILED,
     TOUCHED_AT_ONCE,
     WORD_BITS,
     WORD_MASK,

@@ -3,6 +3,8 @@
 from array import array
 from typing import TYPE_CHECKING, Any, Final
 
+from respkv.buffers import COMPILED
+
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
@@ -233,9 +235,4 @@ def _word_at(data: bytearray, offset: "i64") -> "i64":
     return first | second << 8 | third << 16 | fourth << 24
 
 
-def _probe() -> None:
-    """Do nothing; once mypyc has compiled a function, it has no code object."""
-
-
-COMPILED: Final[bool] = not hasattr(_probe, "__code__")
 _PAGE_ITEMS: Final[int] = PAGE_BYTES if COMPILED else PAGE_WORDS  # in a block

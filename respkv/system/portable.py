@@ -42,7 +42,7 @@ class System(ABC):
         os.lseek(fd, offset, os.SEEK_SET)
         return os.read(fd, size)
 
-    def write_at(self, fd: int, data: bytes | memoryview, offset: int) -> int:
+    def write_at(self, fd: int, data: bytes | memoryview, offset: int, /) -> int:
         """Write some or all of `data`; return the number of bytes written."""
         os.lseek(fd, offset, os.SEEK_SET)
         return os.write(fd, data)

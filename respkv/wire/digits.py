@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import COMPILED
+
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
@@ -23,7 +25,3 @@ def short_number(digits: bytes) -> int:
         number = number * 10 + digit - 0x30
         at += 1
     return number
-
-
-# Functions that mypyc has compiled have no code object.
-COMPILED: Final[bool] = not hasattr(short_number, "__code__")

@@ -5,17 +5,18 @@ Bodies are at most 256 KiB, so that a heartbeat never waits behind more than one
 message is sent in chunks, with MORE on all but the last, and other frames may be interleaved.
 """
 
-import struct
 from typing import Final
 from zlib import crc32
 
+from librt.strings import BytesWriter, read_u32_le, write_u32_le
+
+from respkv.buffers import COPIED_BYTES_MAX
 from respkv.errors import FrameError, WrongChecksum, WrongFrameVersion
 
 MAGIC: Final = b"rK"
 FRAME_VERSION: Final = 1  # of this layout; the messages inside have a version of their own
-_HEAD: Final = struct.Struct("<2sBBBI")  # magic, version, type, flags, bytes of the body
-_pack_head: Final = _HEAD.pack
-_HEAD_BYTES: Final[int] = _HEAD.size
+_crc32: Final = crc32  # compiled code would look it up each time
+_HEAD_BYTES: Final = 9  # magic, version u8, type u8, flags u8, bytes of the body u32
 HEADER_BYTES: Final = _HEAD_BYTES + 4  # with the checksum
 BODY_BYTES_MAX: Final = 256 << 10
 
@@ -28,18 +29,23 @@ JOINED_BYTES_MAX: Final = (1 << 30) + (1 << 20)
 Frame = tuple[int, int, bytes]  # type, flags, body
 
 
-def u32_at(data: bytes, at: int) -> int:
-    """Return the little-endian u32 at offset `at`; compiled, this allocates nothing."""
-    return data[at] | data[at + 1] << 8 | data[at + 2] << 16 | data[at + 3] << 24
-
-
 def frame_parts(kind: int, flags: int, body: bytes) -> list[bytes]:
     """Return a frame's buffers, to be joined with those of other frames: the body is not copied."""
     size = len(body)
     if size > BODY_BYTES_MAX:
         raise ValueError(f"a frame body of {size} bytes must be sent in chunks")
-    head: bytes = _pack_head(MAGIC, FRAME_VERSION, kind, flags, size)
-    return [head + crc32(body, crc32(head)).to_bytes(4, "little"), body]
+    head = BytesWriter()
+    head.write(MAGIC)
+    head.append(FRAME_VERSION)
+    head.append(kind)
+    head.append(flags)
+    write_u32_le(head, size)
+    write_u32_le(head, _checksum(head.getvalue(), body))
+    return [head.getvalue(), body]
+
+
+def _checksum(head: bytes, body: bytes) -> int:
+    return _crc32(head + body) if len(body) <= COPIED_BYTES_MAX else _crc32(body, _crc32(head))
 
 
 def pack_frame(kind: int, flags: int, body: bytes) -> bytes:
@@ -94,7 +100,7 @@ class FrameSplitter:
                 self._needed = HEADER_BYTES
                 return at
             head = data[at : at + _HEAD_BYTES]
-            version, size = head[2], u32_at(head, 5)
+            version, size = head[2], int(read_u32_le(head, 5))
             if not head.startswith(MAGIC):
                 raise FrameError("not a frame: wrong magic bytes")
             if version != FRAME_VERSION:
@@ -108,7 +114,7 @@ class FrameSplitter:
                 self._needed = HEADER_BYTES + size
                 return at
             body = data[body_at:end]
-            if u32_at(data, at + _HEAD_BYTES) != crc32(body, crc32(head)):
+            if read_u32_le(data, at + _HEAD_BYTES) != _checksum(head, body):
                 raise WrongChecksum("frame checksum mismatch")
             frames.append((head[3], head[4], body))
             at = end

@@ -9,8 +9,8 @@ and limits are those of redis-server 7.0 (networking.c).
 
 from typing import Final
 
+from respkv.buffers import COMPILED
 from respkv.errors import BadSyntax, ProtocolError
-from respkv.wire.digits import COMPILED
 from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, parse_with_hiredis
 from respkv.wire.inline import INLINE_BYTES_MAX, parse_inline, split_inline
 from respkv.wire.run import Argv, Run, encode_command

@@ -2,6 +2,9 @@
 
 from typing import Final
 
+from librt.strings import BytesWriter
+
+from respkv.buffers import COMPILED
 from respkv.wire.reply import BULK_HEADERS, CRLF, SHORT_ARRAY_ITEMS, SHORT_BULK_BYTES
 
 Argv = list[bytes]
@@ -11,11 +14,24 @@ Run = tuple[list[Argv], bytes]
 # A join costs more for each piece than for its bytes, so a line's end goes with the next header.
 _COUNTS: Final = [b"*%d" % count for count in range(SHORT_ARRAY_ITEMS)]
 _SEPARATORS: Final = [CRLF + header for header in BULK_HEADERS]
+_scratch: Final = BytesWriter()  # compiled code holds the GIL, so threads can share it
 
 
 def encode_command(argv: Argv) -> bytes:
     """Return a command's RESP bytes."""
     count = len(argv)
+    if COMPILED and count < SHORT_ARRAY_ITEMS:
+        out = _scratch
+        out.truncate(0)
+        out.write(_COUNTS[count])
+        for argument in argv:
+            if len(argument) >= SHORT_BULK_BYTES:
+                break
+            out.write(_SEPARATORS[len(argument)])
+            out.write(argument)
+        else:
+            out.write(CRLF)
+            return out.getvalue()
     parts = [CRLF] * (2 * count + 2)
     parts[0] = _COUNTS[count] if count < SHORT_ARRAY_ITEMS else b"*%d" % count
     at = 1

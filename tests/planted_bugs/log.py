@@ -116,7 +116,7 @@ BUGS = [
         ],
         elsewhere=(
             "replica/log_writer.py",
-            "if promised is not None and promised[2] >= first_index:",
+            "if written is not None and written.index >= ready.entries[0].index:",
             "if False:",
         ),
         profile="amnesia",

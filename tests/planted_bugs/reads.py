@@ -41,7 +41,7 @@ BUGS = [
     PlantedBug(
         "scripts start while a round of reads is served",
         "replica/core/base.py",
-        [("self.leading_term and not may_run_scripts:", "self.leading_term and False:")],
+        [("self.leading_term and not in_flush:", "self.leading_term and False:")],
         test="tests/cluster/failover/test_dirty_reads.py::"
         "test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round",
     ),

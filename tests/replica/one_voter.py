@@ -3,7 +3,7 @@
 from typing import Any
 
 from respkv import commands  # noqa: F401  (importing it declares them)
-from respkv.clock import SeededRng
+from respkv.clock import Clock, SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
@@ -38,7 +38,7 @@ class RecordingClient(Client):
         self.closed = True
 
 
-class OneVoter:
+class OneVoter(Clock):
     """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
     inputs = 0  # see `Runtime`

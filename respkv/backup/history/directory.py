@@ -24,8 +24,9 @@ from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import STATE_PREFIXES, has_identity, refuse_missing_log, state_file
 from respkv.log.entry_index import EntryIndex
+from respkv.log.file_io import RealFile
 from respkv.log.files import join
-from respkv.log.filesystem import RealFile, RealFileSystem
+from respkv.log.filesystem import RealFileSystem
 from respkv.log.records import (
     BATCH_HEADER,
     Batch,

@@ -4,7 +4,8 @@ import os
 import stat
 from contextlib import suppress
 
-from respkv.log.filesystem import RealFile, RealFileSystem
+from respkv.log.file_io import RealFile
+from respkv.log.filesystem import RealFileSystem
 from respkv.system import system
 
 

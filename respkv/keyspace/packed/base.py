@@ -9,9 +9,12 @@ Record files store these bytes, so the layout is a disk format.
 from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import (
+    COMPILED,  # compiled loops are faster than builtins
+    concatenate,
+)
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
-from respkv.storage.word_array import COMPILED  # compiled loops are faster than builtins
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -95,7 +98,7 @@ def sizes_of(items: list[bytes]) -> bytes:
     """Return one byte for each of these short items: its size."""
     if not COMPILED:
         return bytes(map(len, items))
-    return b"".join([BYTE[len(item)] for item in items])
+    return concatenate([BYTE[len(item)] for item in items])
 
 
 def largest(sizes: bytes) -> int:

@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from respkv.buffers import concatenate
 from respkv.keyspace.packed.base import (
     BYTE,
     HEADER_BYTES,
@@ -56,7 +57,7 @@ class PackedHash(Packed):
         if len(value) != end - start:
             head = header(count, data[1], max(data[2], len(value)))
             sizes = data[HEADER_BYTES:size_at] + BYTE[len(value)]
-            self.data = b"".join([head, sizes, data[size_at + 1 : start], value, data[end:]])
+            self.data = concatenate([head, sizes, data[size_at + 1 : start], value, data[end:]])
         elif data[start:end] != value:
             self.data = data[:start] + value + data[end:]
         return False
@@ -75,7 +76,7 @@ class PackedHash(Packed):
         middle, first = HEADER_BYTES + count, HEADER_BYTES + 2 * count
         values_at = first + total_size(data, count)
         longest = max(len(field), len(value))
-        self.data = b"".join([
+        self.data = concatenate([
             header(count + 1, max(data[1], count + 1), max(data[2], longest)),
             data[HEADER_BYTES:middle], BYTE[len(field)],
             data[middle:first], BYTE[len(value)],
@@ -127,14 +128,14 @@ def new_packed_hash(items: list[bytes]) -> PackedHash | None:
     for at in range(1, len(items), 2):
         ordered.append(items[at])
     sizes = sizes_of(ordered)
-    return PackedHash(header(count, count, largest(sizes)) + sizes + b"".join(ordered))
+    return PackedHash(header(count, count, largest(sizes)) + sizes + concatenate(ordered))
 
 
 def pack_hash(hash_: Hash) -> PackedHash:
     """Return the packed form of a hash that `is_small`."""
     items = hash_.fields.items + hash_.values
     head = header(len(hash_), hash_.peak_entries, hash_.peak_item_bytes)
-    return PackedHash(head + sizes_of(items) + b"".join(items))
+    return PackedHash(head + sizes_of(items) + concatenate(items))
 
 
 def load_hash(dumped: bytes, count: int) -> PackedHash | None:

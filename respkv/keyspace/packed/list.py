@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from respkv.buffers import concatenate
 from respkv.keyspace.packed.base import (
     BYTE,
     HEADER_BYTES,
@@ -35,9 +36,9 @@ class PackedList(Packed):
             first = HEADER_BYTES + data[0]
             head, size, sizes = header(data[0] + 1, 0, 0), BYTE[len(item)], data[HEADER_BYTES:first]
             if left:
-                self.data = b"".join([head, size, sizes, item, data[first:]])
+                self.data = concatenate([head, size, sizes, item, data[first:]])
             else:
-                self.data = b"".join([head, sizes, size, data[first:], item])
+                self.data = concatenate([head, sizes, size, data[first:], item])
 
     def pop(self, left: bool) -> bytes:
         """Remove and return the item at one end; the list must not be empty."""
@@ -77,7 +78,7 @@ def new_packed_list(items: list[bytes]) -> PackedList | None:
     """Return a list of these items, from left to right; None if it is not small."""
     if len(items) > SMALL_ELEMENTS or not are_short(items):
         return None
-    return PackedList(header(len(items), 0, 0) + sizes_of(items) + b"".join(items))
+    return PackedList(header(len(items), 0, 0) + sizes_of(items) + concatenate(items))
 
 
 def load_list(dumped: bytes, count: int) -> PackedList | None:

@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from respkv.buffers import concatenate
 from respkv.keyspace.packed.base import (
     BYTE,
     HEADER_BYTES,
@@ -42,7 +43,7 @@ class PackedSet(Packed):
         first = HEADER_BYTES + count
         only_integers = 1 if data[2] and is_integer(member) else 0
         head = header(count + 1, max(data[1], count + 1), only_integers)
-        self.data = b"".join(
+        self.data = concatenate(
             [head, data[HEADER_BYTES:first], BYTE[len(member)], data[first:], member]
         )
         return True
@@ -113,4 +114,4 @@ def load_set(dumped: bytes, count: int) -> PackedSet | None:
 
 def _packed(members: list[bytes], peak_entries: int, only_integers: bool) -> PackedSet:
     head = header(len(members), peak_entries, 1 if only_integers else 0)
-    return PackedSet(head + sizes_of(members) + b"".join(members))
+    return PackedSet(head + sizes_of(members) + concatenate(members))

@@ -3,6 +3,7 @@
 from struct import Struct
 from typing import ClassVar, Final
 
+from respkv.buffers import concatenate
 from respkv.keyspace.packed.base import (
     BYTE,
     HEADER_BYTES,
@@ -55,7 +56,7 @@ class PackedZSet(Packed):
         count = data[0]
         scores_at = HEADER_BYTES + count
         first = scores_at + SCORE_BYTES * count
-        self.data = b"".join([
+        self.data = concatenate([
             header(count + 1, max(data[1], count + 1), max(data[2], len(member))),
             data[HEADER_BYTES:scores_at], BYTE[len(member)],
             data[scores_at:first], packed,
@@ -98,7 +99,7 @@ class PackedZSet(Packed):
         members = self._members()
         for position in positions:
             parts.append(members[position])
-        self.data = b"".join(parts)
+        self.data = concatenate(parts)
 
     def _score_offset(self, member: bytes) -> int:
         count = self.data[0]
@@ -143,7 +144,7 @@ def new_packed_zset(members: list[bytes], scores: list[float]) -> PackedZSet | N
     parts = [header(count, count, largest(sizes)), sizes]
     for score in scores:
         parts.append(_pack_score(score + 0.0))
-    return PackedZSet(b"".join(parts + members))
+    return PackedZSet(concatenate(parts + members))
 
 
 def pack_zset(zset: ZSet) -> PackedZSet:
@@ -151,7 +152,7 @@ def pack_zset(zset: ZSet) -> PackedZSet:
     members = zset.members.items
     head = header(len(members), zset.peak_entries, zset.peak_member_bytes)
     scores = _SCORES[len(members)].pack(*zset.scores)
-    return PackedZSet(head + sizes_of(members) + scores + b"".join(members))
+    return PackedZSet(head + sizes_of(members) + scores + concatenate(members))
 
 
 def load_zset(dumped: bytes, count: int) -> PackedZSet | None:
@@ -161,4 +162,4 @@ def load_zset(dumped: bytes, count: int) -> PackedZSet | None:
     if not sizes:
         return None
     head = header(count, count, largest(sizes))
-    return PackedZSet(b"".join([head, sizes, dumped[4:at], dumped[at + 4 * count :]]))
+    return PackedZSet(concatenate([head, sizes, dumped[4:at], dumped[at + 4 * count :]]))

@@ -2,10 +2,10 @@
 
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import COMPILED
 from respkv.errors import BadDataFormat
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
-from respkv.storage.word_array import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import COMPILED
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import copy_bytes
-from respkv.storage.word_array import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

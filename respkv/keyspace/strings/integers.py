@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING, Final
 
+from respkv.buffers import COMPILED
+
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
@@ -23,7 +25,7 @@ def integer_in(data: bytes, start: "i64", end: "i64") -> int:
     size = end - start
     if size > _TEXT_BYTES_MAX:
         return NOT_INTEGER
-    if _COMPILED and size <= _DIGITS_MAX and (data[start] > 0x30 or size == 1):
+    if COMPILED and size <= _DIGITS_MAX and (data[start] > 0x30 or size == 1):
         total: i64 = 0
         while start < end:
             digit: i64 = data[start]
@@ -37,7 +39,3 @@ def integer_in(data: bytes, start: "i64", end: "i64") -> int:
         return NOT_INTEGER
     number = int(text)
     return number if -(1 << 63) <= number < 1 << 63 and b"%d" % number == text else NOT_INTEGER
-
-
-# Functions that mypyc has compiled have no code object.
-_COMPILED: Final[bool] = not hasattr(integer_of, "__code__")

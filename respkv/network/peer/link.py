@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
+from respkv.buffers import concatenate
 from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity, Malformed, WrongSecret
 from respkv.network.peer.protocol import (
     ANNOUNCEMENT,
@@ -87,7 +88,7 @@ class DialingProtocol(PeerProtocol):
     def send(self, parts: list[bytes]) -> None:
         """Write to the socket immediately."""
         if self._writer is not None:
-            self.counters.bytes_sent += self._writer.send(b"".join(parts))
+            self.counters.bytes_sent += self._writer.send(concatenate(parts))
 
     def pause_writing(self) -> None:
         """Backpressure: leave messages in the queue, where heartbeats can overtake them."""
@@ -133,6 +134,7 @@ class PeerLink:
         self.refusals = refusals
         self.counters = counters
         self.up: bool | None = None
+        self.is_unflushed = False  # `PeerNetwork` flushes it when the turn ends
         self.queue = PeerQueue(DOWN_QUEUE_BYTES_MAX)
         self.publications = PublicationQueue(queue_bytes_max)
         self._queue_bytes_max = queue_bytes_max

@@ -10,12 +10,14 @@ would have to be resent.
 from collections import deque
 from typing import Final
 
+from librt.strings import BytesWriter, read_u32_le, write_u32_le
+
 from respkv.consensus.messages import APPEND, Message
 from respkv.errors import FrameError
 from respkv.replica.protocol.codec import PeerMessage, encode_message
 from respkv.replica.protocol.forward import Forward
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
-from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts, u32_at
+from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts
 
 MESSAGES: Final = 16  # frame types: complete messages, each with a length prefix
 CHUNK: Final = 17  # a part of one message
@@ -34,7 +36,7 @@ class _Body:
     """The complete messages batched into one frame."""
 
     def __init__(self) -> None:
-        self.buffers: list[bytes] = []
+        self.buffer = BytesWriter()
         self.messages = 0
         self.bytes = 0  # including length prefixes
 
@@ -84,8 +86,9 @@ class PeerQueue:
         if not express or express[-1].bytes + SIZE_BYTES + size > BODY_BYTES_MAX:
             express.append(_Body())
         body = express[-1]
-        body.buffers.append(size.to_bytes(SIZE_BYTES, "little"))
-        body.buffers.extend(encoded)
+        write_u32_le(body.buffer, size)
+        for part in encoded:
+            body.buffer.write(part)
         body.messages += 1
         body.bytes += SIZE_BYTES + size
 
@@ -117,7 +120,7 @@ class PeerQueue:
         body = self._express.pop(0)
         self.bytes -= body.bytes - SIZE_BYTES * body.messages
         self.messages_dequeued += body.messages
-        parts.extend(frame_parts(MESSAGES, 0, b"".join(body.buffers)))
+        parts.extend(frame_parts(MESSAGES, 0, body.buffer.getvalue()))
         return body.bytes
 
     def _pop_chunk(self, parts: list[bytes]) -> int:
@@ -161,7 +164,7 @@ def message_bounds(body: bytes) -> list[tuple[int, int]]:
         start = at + SIZE_BYTES
         if start > len(body):
             raise FrameError("truncated length prefix")
-        at = start + u32_at(body, at)
+        at = start + int(read_u32_le(body, at))
         if at > len(body):
             raise FrameError("a message is longer than its frame")
         bounds.append((start, at))

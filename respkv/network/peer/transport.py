@@ -37,6 +37,7 @@ from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.wire.frames import ChunkJoiner
 
 DRAIN_ROUNDS_MAX: Final = 64  # each reads a slice of every connection; clients wait meanwhile
+_monotonic: Final = time.monotonic  # compiled code would look it up each time
 UNAUTHENTICATED_MAX: Final = 64  # connections that are not authenticated yet
 
 
@@ -102,7 +103,7 @@ class AcceptedProtocol(PeerProtocol):
             self.protocol_error(error)
             return
         self.counters.messages_received += len(messages)
-        self._network.last_received[self.number] = time.monotonic()
+        self._network.last_received[self.number] = _monotonic()
         on_message = self._network.on_message
         for partition, message in messages:
             on_message(partition, message)
@@ -180,7 +181,7 @@ class PeerNetwork:
         self._on_state = on_state
         self._queue_bytes_max = queue_bytes_max
         self._grace_seconds = grace_seconds
-        self._unflushed: set[PeerLink] = set()
+        self._unflushed: list[PeerLink] = []
         self._closing = False
         self._ports = ListeningPorts(
             accepting(lambda: AcceptedProtocol(self), self._tls), "--cluster-port or --bind"
@@ -263,7 +264,7 @@ class PeerNetwork:
         self.last_received.pop(number, None)
         link = self.links.pop(number, None)
         if link is not None:
-            self._unflushed.discard(link)
+            self._unflushed = [each for each in self._unflushed if each is not link]
             await link.close()
         accepted = self._accepted.pop(number, None)
         if accepted is not None:
@@ -276,7 +277,7 @@ class PeerNetwork:
             self.counters.messages_dropped += 1
             return
         link.send(partition, message)
-        self._unflushed.add(link)
+        self._flush_later(link)
 
     def publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
         """Queue a pub/sub message for one peer or, by default, for all, until `flush`."""
@@ -284,7 +285,12 @@ class PeerNetwork:
         for number, link in self.links.items():
             if recipient in (0, number):
                 link.publish(encoded)
-                self._unflushed.add(link)
+                self._flush_later(link)
+
+    def _flush_later(self, link: PeerLink) -> None:
+        if not link.is_unflushed:
+            link.is_unflushed = True
+            self._unflushed.append(link)
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
         """Return (peer, is outbound, open since, queued bytes) for each open connection."""
@@ -300,6 +306,7 @@ class PeerNetwork:
         """Write what was queued in this turn: one write for each peer."""
         if self._unflushed:
             for link in self._unflushed:
+                link.is_unflushed = False
                 link.flush()
             self._unflushed.clear()
 

@@ -23,7 +23,6 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.cluster.runs import Position, decode_positions, is_rolled_back
-from respkv.log.apply_marks import COMMITTED
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.network.peer.handshake import CopiedNode, Malformed
@@ -102,7 +101,7 @@ class RollbackGuard:
         """Protect the entries that earlier runs saw committed from truncation."""
         for partition, replica in self._partitions.groups.items():
             if self._is_reset:
-                replica.poison.marks[COMMITTED] = 0
+                replica.poison.mark_committed(0)
             # Under the other policies a power loss may take committed entries from a majority.
             if self._node.config["appendfsync"] == "always":
                 replica.raft.protect_committed(*self._committed.get(partition, (0, 0)))
@@ -306,5 +305,5 @@ def _read_fields(fs: FileSystem, path: str) -> dict[str, Any]:
 
 def _last_committed(replica: Replica) -> tuple[int, int]:
     """Return term and index of the entry marked as committed; the term is 0 if there is none."""
-    index = replica.poison.marks[COMMITTED]
+    index = replica.poison.committed_index
     return replica.raft.term_at(index), index

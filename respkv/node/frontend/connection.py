@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from respkv.buffers import concatenate
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import BufferLimit
 from respkv.errors import CommandError, TryAgain
@@ -418,7 +419,7 @@ class Connection(Dispatcher):
         if not self.replies:
             return
         replies: list[Any] = self.replies
-        data = replies[0] if len(replies) == 1 else b"".join(replies)
+        data = concatenate(replies)
         self.replies.clear()
         self._write(data)
 

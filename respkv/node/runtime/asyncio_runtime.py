@@ -9,9 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final
 
+from librt.time import time as wall_seconds
+
 from respkv.clock import SeededRng
 from respkv.errors import LogFailed
-from respkv.log.direct import STAGED_BYTES_MAX
+from respkv.log.file_io import STAGED_BYTES_MAX
 from respkv.log.spares import DISK_FULL_ERRNOS
 from respkv.log.wal import Wal
 from respkv.node.runtime.fsync import Syncer
@@ -49,6 +51,9 @@ class NodeRuntime(Runtime):
         self._loop = loop
         self._call_soon = loop.call_soon
         self._clock_ns = system.clock_ns()
+        self._monotonic_ms = 0
+        self._read_at = self._valid_until = 0.0  # of `_monotonic_ms`, by the wall clock
+        self._end_turn_callback: Callable[[], None] = self._end_turn  # bound once
         self.wal = wal
         self._syncer = syncer
         self._ready_clients: list[Client] = []
@@ -82,6 +87,15 @@ class NodeRuntime(Runtime):
         """Return monotonic milliseconds, including time during which the machine was suspended."""
         return self._clock_ns() // 1_000_000
 
+    def fast_monotonic_ms(self) -> int:
+        """Read the monotonic clock once a millisecond; librt's wall clock costs a tenth as much."""
+        now = wall_seconds()
+        if not self._read_at < now < self._valid_until:
+            nanoseconds = self._clock_ns()
+            self._monotonic_ms = nanoseconds // 1_000_000
+            self._read_at, self._valid_until = now, now + 0.001 - nanoseconds % 1_000_000 * 1e-9
+        return self._monotonic_ms
+
     def request_end_of_turn(self) -> None:
         """Schedule the end of the turn, after every currently readable socket has been read."""
         if not self._turn_requested:
@@ -89,7 +103,7 @@ class NodeRuntime(Runtime):
             if self.turn_seconds:
                 self._loop.call_later(self.turn_seconds, self._end_turn)
             else:
-                self._call_soon(self._end_turn)
+                self._call_soon(self._end_turn_callback)
 
     def request_sending(self) -> None:
         """Make sure that a turn ends, so that queued messages and replies are sent."""
@@ -114,6 +128,7 @@ class NodeRuntime(Runtime):
             return
         self._note_sync(time.perf_counter() - started)
         self.log_writer.synced(lsn)
+        self.send_messages()  # a follower acknowledges before it applies
 
     def _note_sync(self, seconds: float) -> None:
         self.syncs += 1

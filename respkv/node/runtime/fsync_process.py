@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 
 from respkv.errors import LogFailed
-from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
+from respkv.log.file_io import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.log.files import File
 from respkv.node.runtime.fsync import Fail, OnSynced, Syncer
 from respkv.system import system

@@ -11,7 +11,7 @@ from typing import Final
 
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import VOID, Entry
-from respkv.log.apply_marks import CRASHES, POISON_INDEX, no_marks
+from respkv.log.apply_marks import COMMITTED, CRASHES, POISON_INDEX, no_marks
 from respkv.semantics import VOID_SEMANTICS
 
 logger = logging.getLogger("respkv")
@@ -26,6 +26,7 @@ class PoisonEntries:
 
     def __init__(self, partition: int, raft: Raft) -> None:
         self.marks = no_marks()
+        self.committed_index = 0  # a copy of that mark, which is faster to read
         self.halted_before = 0  # the entry that this replica refuses to apply; 0: none
         self.may_void = True  # not for a halt that damaged files have caused
         self._partition = partition
@@ -35,7 +36,7 @@ class PoisonEntries:
 
     def restore_marks(self, marks: memoryview, applied_index: int) -> None:
         """Load the previous process's apply marks, and halt if they identify a poison entry."""
-        self.marks = marks
+        self.marks, self.committed_index = marks, marks[COMMITTED]
         if marks[CRASHES] >= CRASHES_MAX and marks[POISON_INDEX] > applied_index:
             self.halt_before(marks[POISON_INDEX])
             logger.error(
@@ -45,6 +46,10 @@ class PoisonEntries:
                 marks[CRASHES],
                 marks[POISON_INDEX],
             )
+
+    def mark_committed(self, index: int) -> None:
+        """Leave the last entry that is known to be committed for the next process."""
+        self.marks[COMMITTED] = self.committed_index = index
 
     def allowed(self, entry: Entry) -> Entry | None:
         """Return the entry to apply, without its payload if voided; None: the replica must wait."""

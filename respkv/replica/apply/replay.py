@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from operator import length_hint
 from typing import Final
 
+from respkv.buffers import COMPILED
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
@@ -23,6 +24,7 @@ from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.semantics import SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run
+from respkv.wire.scan import parse_by_scanning
 
 # cache, keyed by the command name as spelled in the log
 _handlers: Final[dict[bytes, Handler]] = {}
@@ -33,6 +35,9 @@ def parse_entry(entry: Entry) -> list[Run] | None:
     if entry.kind not in (COMMANDS, FORWARDED) or not entry.payload:
         return []
     payload = commands_of(entry)
+    runs: list[Run] = []
+    if COMPILED and parse_by_scanning(payload, runs) == len(payload):
+        return runs
     # The current request size limit does not apply: the entry may predate a lower limit.
     parser = RequestParser(len(payload))
     runs = parser.feed_logged(payload)

@@ -56,7 +56,7 @@ class ReplicaBase(LogClient):
         self.log_clock = LogClock(runtime, partition, raft)
         self.runtime = runtime
         self.log_writer = log_writer
-        self.is_sole_voter = raft.voters == [raft.node_id]
+        self.is_sole_voter = raft.is_alone
         self.leading_term = 0  # the term in which this replica leads; 0 if it does not
         self.forwards_writes = False  # replicated mode: a follower forwards writes to the leader
         self.redirects = True  # clients are redirected to the leader
@@ -148,7 +148,7 @@ class ReplicaBase(LogClient):
         self.peers.send(message)
 
     def persisted(self, term: int, index: int) -> bool:
-        """Tell Raft that the log is durable up to (term, index); return whether to `flush`."""
+        """Tell Raft that the log is durable up to (term, index); return whether to `advance`."""
         return self.raft.persisted(term, index)
 
     # --- replies -----------------------------------------------------------------------------
@@ -243,18 +243,19 @@ class ReplicaBase(LogClient):
         self.log_internal(command, *arguments)
         return self._seal_batch().serial - 1
 
-    def _seal_batch(self, may_run_scripts: bool = False) -> Batch:
+    def _seal_batch(self, in_flush: bool = False) -> Batch:
         """Queue the current batch, propose it if possible, and return the new current batch.
 
-        Scripts otherwise wait for `flush`. A submission may come from a caller that goes on to read
+        Scripts wait for `flush`. A submission may come from a caller that goes on to read
         the keyspace, so it must not leave uncommitted writes there.
         """
         batch = self.proposals.seal()
-        if batch.is_speculative and self.leading_term and not may_run_scripts:
+        if batch.is_speculative and self.leading_term and not in_flush:
             self.proposals.has_unproposed = True
         elif batch.needs_entry():  # a batch of LOCAL items only waits for the batches before it
             self.propose_in_order(batch)
-        self.log_writer.touch(self)
+        if not in_flush:
+            self.log_writer.touch(self)
         return self.proposals.current
 
     def propose_in_order(self, batch: Batch) -> None:

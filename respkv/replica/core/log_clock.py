@@ -60,15 +60,17 @@ class LogClock:
         """Return log time in milliseconds; before the clock `is_set`, an estimate."""
         if not self.is_set:
             return max(self._estimate_ms(), self._raft.log_time_ms)
-        monotonic_ms = self._clock.monotonic_ms()
+        monotonic_ms = self._clock.fast_monotonic_ms()
         elapsed_ms = monotonic_ms - self._monotonic_ms
         if elapsed_ms > 0:
             self._monotonic_ms = monotonic_ms
             tenths_ms = self._tenths_ms + 10 * elapsed_ms
-            behind_tenths = 10 * (self.cluster_time.now_ms() - self._offset_ms) - tenths_ms
+            behind_ms = self.cluster_time.now_ms() - self._offset_ms - tenths_ms // 10
+            behind_tenths = 10 * behind_ms - tenths_ms % 10
             if abs(behind_tenths) <= 10 * SLEW_MAX_MS or not self._has_offsets():
                 tenths_ms += max(-elapsed_ms, min(elapsed_ms, behind_tenths))
             self._tenths_ms = tenths_ms
+            self._persist_origin(tenths_ms // 10)
         return self._tenths_ms // 10
 
     def follow(self, keyspace: Keyspace, is_current: bool) -> None:
@@ -113,7 +115,6 @@ class LogClock:
                 return False
             self._set(self._estimate_ms())
         now_ms = self.now_ms()
-        self._persist_origin(now_ms)
         jump_ms = self.cluster_time.now_ms() - self._offset_ms - now_ms
         if (
             abs(jump_ms) > SLEW_MAX_MS

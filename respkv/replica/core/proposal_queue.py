@@ -1,7 +1,5 @@
 """The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
 
-from collections import deque
-
 from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, Batch
 
 
@@ -26,7 +24,7 @@ class ProposalQueue:
 
     def __init__(self) -> None:
         self.current = Batch(1, COLLECTING)
-        self.sealed: deque[Batch] = deque()
+        self.sealed: list[Batch] = []  # short; compiled, a deque is much slower
         self.done_serial = 0  # all batches up to this serial are answered
         self.pending_bytes = 0
         self.has_unproposed = False
@@ -47,7 +45,7 @@ class ProposalQueue:
 
     def pop(self) -> Batch:
         """Remove and return the oldest batch; call `mark_done` once its clients are answered."""
-        batch = self.sealed.popleft()
+        batch = self.sealed.pop(0)
         self.pending_bytes -= batch.payload_bytes
         return batch
 

@@ -1,6 +1,5 @@
 """The write path: a write joins the current batch, waits under backpressure, or is refused."""
 
-from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -61,7 +60,7 @@ class WritePath(ReadPath):
         super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
         self._blocked = BlockedClients(self.proposals)
         self._cost_estimator = CostEstimator()
-        self._backpressured: deque[tuple[Client, int, int]] = deque()  # with size and cost
+        self._backpressured: list[tuple[Client, int, int]] = []  # with size and cost
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
@@ -291,5 +290,5 @@ class WritePath(ReadPath):
             client, size, cost = waiting[0]
             if not self.redirects and (self._is_full(size) or not self._has_cost_budget(cost)):
                 return
-            waiting.popleft()
+            waiting.pop(0)
             self.release_barrier(client)

@@ -1,17 +1,28 @@
 """Binary encoding of replica-to-replica messages: (partition, message) ↔ little-endian bytes.
 
-All kinds of `Message` share one layout, so encoding takes one pack call, and a kind can start to
-use another field without a change here. Its 82 bytes are comparable to the TCP/IP overhead.
+All kinds of `Message` share one layout, so a kind can start to use another field without a change
+here. Its 82 bytes are comparable to the TCP/IP overhead.
 """
 
 import struct
 from typing import Final
 
+from librt.strings import (
+    BytesWriter,
+    read_u16_le,
+    read_u32_le,
+    read_u64_le,
+    write_u32_le,
+    write_u64_le,
+)
+
+from respkv.buffers import COPIED_BYTES_MAX
 from respkv.cluster.rpc import CALL_KINDS, RpcMessage, decode_call, encode_call
 from respkv.consensus.messages import KIND_NAMES, NO_ENTRIES, Message
 from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
 from respkv.entry import Entry
 from respkv.errors import PeerCodecError
+from respkv.log.records import write_entry_fields
 from respkv.replica.protocol.forward import (
     FORWARD,
     FORWARD_ANSWER,
@@ -26,17 +37,8 @@ SNAPSHOT_CHUNK: Final = 128  # the kinds of `Message` are below 128
 SNAPSHOT_ACK: Final = 129
 PAIR: Final = 160  # plus the kind of a `PairMessage`
 
-# kind, reject, partition, sender, recipient, term, index, log term, commit, hint index, hint term,
-# context, number of entries
-_MESSAGE: Final = struct.Struct("<BBIQQQQQQQQQI")
-_ENTRY: Final = struct.Struct("<QQQBHI")  # term, index, time, kind, semantics, bytes of the payload
-_MESSAGE_BYTES: Final[int] = _MESSAGE.size
-_ENTRY_BYTES: Final[int] = _ENTRY.size
-# Bound once: compiled code would otherwise look these methods up for each message.
-_pack_message: Final = _MESSAGE.pack
-_pack_entry: Final = _ENTRY.pack
-_unpack_message: Final = _MESSAGE.unpack_from
-_unpack_entry: Final = _ENTRY.unpack_from
+_MESSAGE_BYTES: Final = 82  # see `_encode_message`
+_ENTRY_BYTES: Final = 31  # before the payload
 # kind, partition, sender, recipient, term, index, log term, offset, size, length of the
 # configuration. The configuration and the data follow.
 _CHUNK: Final = struct.Struct("<BIQQQQQQQI")
@@ -88,36 +90,30 @@ def encode_message(partition: int, message: PeerMessage) -> list[bytes]:
 
 
 def _encode_message(partition: int, message: Message) -> list[bytes]:
-    entries = message.entries
-    head: bytes = _pack_message(
-        message.kind,
-        message.reject,
-        partition,
-        message.sender,
-        message.recipient,
-        message.term,
-        message.index,
-        message.log_term,
-        message.commit,
-        message.hint_index,
-        message.hint_term,
-        message.context,
-        len(entries),
-    )
-    parts = [head]
-    for entry in entries:
-        payload = entry.payload
-        parts.append(
-            _pack_entry(
-                entry.term,
-                entry.index,
-                entry.time_ms,
-                entry.kind,
-                entry.semantics,
-                len(payload),
-            )
-        )
-        parts.append(payload)
+    out = BytesWriter()
+    out.append(message.kind)
+    out.append(1 if message.reject else 0)
+    write_u32_le(out, partition)
+    write_u64_le(out, message.sender)
+    write_u64_le(out, message.recipient)
+    write_u64_le(out, message.term)
+    write_u64_le(out, message.index)
+    write_u64_le(out, message.log_term)
+    write_u64_le(out, message.commit)
+    write_u64_le(out, message.hint_index)
+    write_u64_le(out, message.hint_term)
+    write_u64_le(out, message.context)
+    write_u32_le(out, len(message.entries))
+    parts: list[bytes] = []
+    for entry in message.entries:
+        write_entry_fields(out, entry)
+        if len(entry.payload) <= COPIED_BYTES_MAX:
+            out.write(entry.payload)
+        else:
+            parts += (out.getvalue(), entry.payload)
+            out.truncate(0)
+    if len(out):
+        parts.append(out.getvalue())
     return parts
 
 
@@ -165,23 +161,7 @@ def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage
     at = start + _MESSAGE_BYTES
     if at > end:
         raise PeerCodecError("a message is truncated")
-    count: int
-    size: int
-    (
-        kind,
-        _,
-        partition,
-        sender,
-        recipient,
-        term,
-        index,
-        log_term,
-        commit,
-        hint_index,
-        hint_term,
-        context,
-        count,
-    ) = _unpack_message(data, start)
+    count = int(read_u32_le(data, at - 4))
     reject = data[start + 1]
     if reject > 1:
         raise PeerCodecError(f"reject is {reject}, expected 0 or 1")
@@ -192,28 +172,34 @@ def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage
         payload_at = at + _ENTRY_BYTES
         if payload_at > end:
             raise PeerCodecError("an entry is truncated")
-        entry_term, entry_index, time_ms, entry_kind, semantics, size = _unpack_entry(data, at)
-        at = payload_at + size
-        if at > end:
-            raise PeerCodecError(f"entry {entry_index} is longer than its message")
-        entries.append(
-            Entry(entry_term, entry_index, time_ms, data[payload_at:at], entry_kind, semantics)
+        entry_end = payload_at + int(read_u32_le(data, payload_at - 4))
+        entry = Entry(
+            term=read_u64_le(data, at),
+            index=read_u64_le(data, at + 8),
+            time_ms=read_u64_le(data, at + 16),
+            kind=data[at + 24],
+            semantics=read_u16_le(data, at + 25),
+            payload=data[payload_at:entry_end],
         )
+        if entry_end > end:
+            raise PeerCodecError(f"entry {entry.index} is longer than its message")
+        entries.append(entry)
+        at = entry_end
     if at != end:
         raise PeerCodecError(f"{end - at} bytes follow a message")
-    return partition, Message(
-        kind,
-        sender,
-        recipient,
-        term,
-        index,
-        log_term,
-        commit,
-        entries,
-        reject == 1,
-        hint_index,
-        hint_term,
-        context,
+    return int(read_u32_le(data, start + 2)), Message(
+        kind=data[start],
+        reject=reject == 1,
+        sender=read_u64_le(data, start + 6),
+        recipient=read_u64_le(data, start + 14),
+        term=read_u64_le(data, start + 22),
+        index=read_u64_le(data, start + 30),
+        log_term=read_u64_le(data, start + 38),
+        commit=read_u64_le(data, start + 46),
+        hint_index=read_u64_le(data, start + 54),
+        hint_term=read_u64_le(data, start + 62),
+        context=read_u64_le(data, start + 70),
+        entries=entries,
     )
 
 

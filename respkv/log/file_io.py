@@ -1,8 +1,9 @@
-"""Direct I/O for the WAL: batches are staged in memory and written as whole blocks at each sync.
+"""The operating system's files, with buffered I/O or, for the WAL, direct I/O.
 
-A sync through the page cache must first find, lock and mark the dirty pages, which costs 40 us more
-CPU per sync on each node. Staged data exists only in this process: killing the process loses
-unsynced data, just as a power loss does.
+With direct I/O, batches are staged in memory and written as whole blocks at each sync. A sync
+through the page cache must first find, lock and mark the dirty pages, which costs 40 us more CPU
+per sync on each node. Staged data exists only in this process: killing the process loses unsynced
+data, just as a power loss does.
 """
 
 import errno
@@ -11,7 +12,7 @@ import mmap
 import os
 from typing import Final
 
-from respkv.log.files import File
+from respkv.log.files import NOTHING_STAGED
 from respkv.system import system
 
 BLOCK: Final = 4096  # bytes; the alignment that disks and file systems require for direct I/O
@@ -19,6 +20,79 @@ STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
 READ_BYTES: Final = 1 << 20  # per read call; the buffer needs this much in addition to the result
 # Errors that mean O_DIRECT is unsupported
 NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)
+# The kernel would write everything at once, much later, and the WAL's syncs would wait behind that.
+WRITEBACK_BYTES: Final = 1 << 20
+_write_at: Final = system.write_at  # compiled code would look it up each time
+
+
+class RealFile:
+    """A file that uses buffered I/O through the page cache."""
+
+    def __init__(self, fd: int, closes_fd: bool = True) -> None:
+        self._closes_fd = closes_fd
+        self.fd = fd
+        self._dirty_bytes = 0
+
+    def read_at(self, offset: int, size: int) -> bytes:
+        """Return up to `size` bytes."""
+        data = system.read_at(self.fd, size, offset)
+        if len(data) == size:
+            return data
+        parts = [data]  # a single call returns at most 2 GiB
+        while data:
+            size -= len(data)
+            offset += len(data)
+            data = system.read_at(self.fd, size, offset)
+            parts.append(data)
+        return b"".join(parts)
+
+    def write_at(self, offset: int, data: bytes) -> None:
+        """Write all of `data`, or raise OSError."""
+        written = _write_at(self.fd, data, offset)
+        if written != len(data):
+            view = memoryview(data)
+            while written < len(data):
+                more = _write_at(self.fd, view[written:], offset + written)
+                if more == 0:
+                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+                written += more
+        self._dirty_bytes += written
+        if self._dirty_bytes >= WRITEBACK_BYTES:
+            self._dirty_bytes = 0
+            if written < WRITEBACK_BYTES:  # for more, even starting takes long
+                system.start_writeback(self.fd)
+
+    def allocate(self, size: int) -> None:
+        """Extend an empty file to `size` zero bytes and reserve disk space for them."""
+        system.allocate(self.fd, size)
+
+    def stage_at(self, offset: int, data: bytes) -> None:
+        """Write all of `data` now."""
+        self.write_at(offset, data)
+
+    def staged(self) -> tuple[int, memoryview]:
+        """Return nothing: this file stages no data."""
+        return NOTHING_STAGED
+
+    def staged_written(self) -> None:
+        """Do nothing: this file stages no data."""
+
+    def write_staged(self) -> None:
+        """Do nothing: this file stages no data."""
+
+    def size(self) -> int:
+        """Return the file's length in bytes."""
+        return os.fstat(self.fd).st_size
+
+    def datasync(self) -> None:
+        """Make everything written so far durable."""
+        system.datasync(self.fd)
+
+    def close(self) -> None:
+        """Close the file without a sync."""
+        if self._closes_fd:
+            fd, self.fd = self.fd, -1  # the descriptor number may be reused for another file
+            os.close(fd)
 
 
 class DirectFile:
@@ -27,7 +101,7 @@ class DirectFile:
     While another process writes the blocks that `staged` returned, nothing else may be written.
     """
 
-    def __init__(self, path: str, cached: File) -> None:
+    def __init__(self, path: str, cached: RealFile) -> None:
         """Open an existing, full-size file; `cached` is the same file opened for buffered I/O.
 
         Raises:
@@ -85,10 +159,10 @@ class DirectFile:
 
     def write_staged(self) -> None:
         """Write the staged data; it is not durable until the next sync."""
-        offset, blocks = self.staged()
-        if blocks:
+        if self._written != self._end:
+            offset, blocks = self.staged()
             write_blocks(self.fd, offset, blocks)
-        self.staged_written()
+        self._written = self._returned_end = self._end
 
     def datasync(self) -> None:
         """Make everything written so far durable."""
