@@ -36,7 +36,9 @@ PROMPT_EXPIRY_SEMANTICS: Final = 5  # a write expires a key before it replaces i
 SESSION_SEMANTICS: Final = 5
 SETTINGS_SEMANTICS: Final = 5  # CONFIG SET changes shared options on all nodes
 
+CONDITIONAL_SEMANTICS: Final = 6  # a principal may be valid for one version of the ACL only
 FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clients
+PAIR_ROUNDS_SEMANTICS: Final = 6  # one message to a peer has the read rounds of all partitions
 PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
 POPULATE_SEMANTICS: Final = 6  # RESPKV.POPULATE takes the number of its first key
 REPAIR_SEMANTICS: Final = 6  # nodes report their room, and the topology lists repaired nodes

@@ -22,6 +22,7 @@ EACH_COMMAND = {  # compiled with optimization
     "keyspace/rdb/": ("listpack", "lzf", "stream_entries", "stream_transcoder"),  # loops over bytes
     "keyspace/strings/": ("integers",),
     "keyspace/types/": ("indexed_set",),
+    "node/acl/": ("conditional",),
     "node/clients/": ("session",),
     "node/frontend/": ("connection", "dispatch", "multi", "once", "once_pipeline", "prefetch"),
     "node/routing/": ("reply_order", "router"),

@@ -35,8 +35,8 @@ class Mode(Protocol):
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
 
-    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
-        """Make the reachable peers load the current ACL, and then call `then`."""
+    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the ACL before or after a change, and then call `then`."""
 
     def readiness_fields(self) -> dict[str, object]:
         """Return the INFO fields that describe the peers and the quorums."""
@@ -72,7 +72,7 @@ class Standalone:
         """Confirm the ACL with a read on the local replica."""
         self._read_barrier(done)
 
-    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
+    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
         """Call `then` at once: there are no peers."""
         then()
 

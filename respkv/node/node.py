@@ -21,6 +21,7 @@ from respkv.keyspace.local import Change, KeyStats, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
+from respkv.node.acl.conditional import ConditionalCommands
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
@@ -160,6 +161,7 @@ class Node:
             self.close_soon,
             self._users_changed,
         )
+        self.conditional = ConditionalCommands(self.clients, loop)
         self.settings = SharedSettings(
             config, self.replicas, process.persist_settings, self._settings_changed
         )

@@ -158,7 +158,7 @@ class Batch:
 
     def log_principal(self, principal: Principal) -> None:
         """Append RESPKV.AUTHOR to the payload, unless this principal is in effect already."""
-        if principal.version != self.principal.version or principal.name != self.principal.name:
+        if not principal.equals(self.principal):
             self.log(principal.encode())
             self.principal = principal
 

@@ -3,6 +3,9 @@
 A node checks permissions when a command arrives. They are checked again at apply time only if the
 ACL has changed in between. In a payload, RESPKV.AUTHOR applies to all following commands, like
 SELECT. Access to the change feed is checked only at apply time, when it is known to be on.
+
+The commands of a *conditional* principal were checked against an ACL that no leader had confirmed.
+They are refused if the ACL has changed at all; see `node/acl/conditional.py`.
 """
 
 from typing import Final
@@ -12,7 +15,7 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
-from respkv.errors import CommandError
+from respkv.errors import NOT_RUN, CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.scripts.as_user import AsUser, permissions_in
@@ -22,20 +25,35 @@ from respkv.wire.run import encode_command
 
 PRINCIPAL_COMMAND: Final = b"RESPKV.AUTHOR"
 NEVER_RECHECKED: Final = 1 << 48  # an ACL version that is never reached, so no recheck happens
+NOT_CURRENT: Final = b"TRYAGAIN no leader has confirmed this user's permissions; " + NOT_RUN
+_CONDITIONAL: Final = b"="  # precedes the version
 _BY_NAME: Final = {b"EVAL": b"EVALSHA", b"EVAL_RO": b"EVALSHA_RO"}
 
 
 class Principal:
     """A user name, and the ACL version under which the user's commands were authorized."""
 
-    def __init__(self, name: bytes, version: int) -> None:
+    def __init__(self, name: bytes, version: int, is_conditional: bool = False) -> None:
         self.name = name
         self.version = version
+        self.is_conditional = is_conditional
         self._encoded = b""
+
+    def equals(self, other: "Principal") -> bool:
+        """Return whether both are logged alike."""
+        return (
+            self.version == other.version
+            and self.is_conditional == other.is_conditional
+            and self.name == other.name
+        )
+
+    def fails_condition(self, keyspace: Keyspace) -> bool:
+        """Return whether all commands of this principal are refused."""
+        return self.is_conditional and self.version < keyspace.users.version
 
     def words(self) -> Argv:
         """Return the arguments that `read_principal` decodes."""
-        return [self.name, b"%d" % self.version]
+        return [self.name, b"%b%d" % (_CONDITIONAL if self.is_conditional else b"", self.version)]
 
     def encode(self) -> bytes:
         """Return the RESPKV.AUTHOR command that attributes the following commands to this user."""
@@ -48,6 +66,8 @@ class Principal:
         return self._refusal(keyspace, unwrapped(argv))
 
     def _refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
+        if self.fails_condition(keyspace) and not resolve_logged(argv).flags & INTERNAL:
+            return CommandError(NOT_CURRENT)
         if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
             return refused
         if keyspace.has_feed and keyspace.feed.name in argv:
@@ -99,4 +119,6 @@ NODE: Final = Principal(b"", NEVER_RECHECKED)
 
 def read_principal(words: Argv) -> Principal:
     """Decode the result of `Principal.words`."""
+    if words[1].startswith(_CONDITIONAL):
+        return Principal(words[0], parse_int64(words[1][1:]), True)
     return Principal(words[0], parse_int64(words[1]))

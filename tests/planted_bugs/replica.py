@@ -107,7 +107,7 @@ BUGS = [
         [
             (
                 """\
-        if client.barriers:
+        if client.barriers and not self._batch_waiting_reads(client):
             client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
 """,

@@ -2,7 +2,40 @@
 
 from tests.planted_bugs.bug import REVOKING, PlantedBug
 
+_CONDITIONAL = "tests/cluster/security/test_conditional_commands.py::"
+_MISSED = _CONDITIONAL + "test_a_node_that_missed_a_change_runs_nothing_for_the_old_login"
+
 BUGS = [
+    PlantedBug(
+        "conditional command runs under a newer ACL",
+        "replica/principal.py",
+        [("return self.is_conditional and self.version", "return False and self.version")],
+        test=_MISSED + "[follower]",
+    ),
+    PlantedBug(
+        "conditional command is a stale read",
+        "node/acl/conditional.py",
+        [("if client.reads_followers and not flags & WRITE:", "if False:")],
+        test=_MISSED + "[follower]",
+    ),
+    PlantedBug(
+        "conditional command runs on the connection",
+        "node/acl/conditional.py",
+        [('return command.name in (b"MULTI", b"WATCH")', "return True")],
+        test=_MISSED + "[follower]",
+    ),
+    PlantedBug(
+        "conditional command is a transaction without keys",
+        "node/acl/conditional.py",
+        [("return _has_data_commands_only(client)", "return True")],
+        test=_MISSED + "[cluster]",
+    ),
+    PlantedBug(
+        "conditional command is in flight during an ACL change",
+        "node/acl/conditional.py",
+        [("if busy and polls:", "if False:")],
+        test=_CONDITIONAL + "test_changes_to_other_users_refuse_no_command[follower]",
+    ),
     PlantedBug(
         "deleted user accepted without an ACL check",
         "node/acl/access_control.py",

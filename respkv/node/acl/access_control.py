@@ -1,8 +1,9 @@
 """Authentication and authorization of a node's clients.
 
 ACL users are replicated state. A restricted client's commands are checked against the current ACL:
-a leader with a valid lease knows it, and any other node confirms it with a leader first. So once an
-ACL change is acknowledged, no node enforces the old rules.
+a leader with a valid lease knows it, and any other node confirms it with a leader, first or along
+with the command (`conditional.py`). So once an ACL change is acknowledged, no node enforces the old
+rules.
 """
 
 import logging
@@ -20,7 +21,7 @@ from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, 
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
-from respkv.errors import NOT_RUN, CommandError
+from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.acl.acl_log import PASSWORD, AclLog, AclLogEntry
 from respkv.node.acl.confirmations import Confirmations
@@ -32,7 +33,7 @@ from respkv.node.clients.session import UNKNOWN, UNSURE, Session
 from respkv.node.pubsub.broker import PATTERN
 from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
-from respkv.replica.principal import NEVER_RECHECKED, Principal
+from respkv.replica.principal import NEVER_RECHECKED, NOT_CURRENT, Principal
 from respkv.replica.replica import Replica
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
@@ -57,7 +58,6 @@ REASONS_IN_EXEC: Final = {
     CHANNEL: b"no permission to access one of the channels used as arguments",
 }
 COMMIT_POLL_SECONDS: Final = 0.005  # while a replica has applied entries that are not committed yet
-NOT_CURRENT: Final = b"TRYAGAIN no leader has confirmed this user's permissions; " + NOT_RUN
 EMPTY_FILE: Final = "aclfile %s declares no users: loading it removes all users"
 EMPTY_FILE_OPENS: Final = (
     "aclfile {path} declares no users: loading it would remove all users, and allow access "
@@ -110,7 +110,7 @@ class AccessControl:
         self._fetched: list[Users] = []  # the newest ACL fetched from a peer, if any
         self._confirmations = Confirmations(loop, self.synchronize)
         self._logins = 0
-        self._logins_confirmed = 0  # logins up to this one were checked against a current ACL
+        self.logins_confirmed = 0  # logins up to this one were checked against a current ACL
         self._loads = 0
         self._ticks = 0
         self._is_persisted = True
@@ -330,7 +330,7 @@ class AccessControl:
         is_first = self._version < 0
         is_loaded = users.loads != self._loads and not is_first
         if users.version > self._version + 1:  # a user may have been deleted in between
-            self._logins_confirmed = 0
+            self.logins_confirmed = 0
         asked_password = self.requires_password
         before, self.rules = self.rules, dict(users.rules)
         if asked_password and not self.requires_password:
@@ -368,7 +368,7 @@ class AccessControl:
         node may have accepted the login after the change, unaware of it; and a connection of the
         HTTP server is reused for new callers.
         """
-        if client.login <= self._logins_confirmed and client.name != HTTP_CLIENT:
+        if client.login <= self.logins_confirmed and client.name != HTTP_CLIENT:
             return False
         user = self.find(client.user_name)
         return client.authenticated and (user is None or not user.accepts(client.password))
@@ -424,8 +424,8 @@ class AccessControl:
             self._awaits_data = self._awaits_data and not are_current
             self.poll()
             if are_current:
-                self._logins_confirmed = max(logins, self._logins_confirmed)
-                if self._logins_confirmed == self._logins and not self.acl_unverified:
+                self.logins_confirmed = max(logins, self.logins_confirmed)
+                if self.logins_confirmed == self._logins and not self.acl_unverified:
                     self.confirmed_version = self._version
             done(are_current and not self.acl_unverified)
 

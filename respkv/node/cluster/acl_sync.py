@@ -8,11 +8,13 @@ from respkv.errors import LeadersChanged
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
-from respkv.semantics import ACL_SEMANTICS
+from respkv.semantics import ACL_SEMANTICS, CONDITIONAL_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
 REFRESH_USERS: Final = b"USERS"  # makes a peer load all committed ACL changes
+BEFORE: Final = b"BEFORE"  # its optional arguments: one of these, and the id of a change
+AFTER: Final = b"AFTER"
 GET_USERS: Final = b"USERS-WANTED"  # the reply is a dump of the current users
 
 
@@ -26,17 +28,42 @@ class AclSync:
         self._node = node
         self._view = view
         self._calls = calls
-        calls.handlers[REFRESH_USERS] = lambda _, argv, answered: node.users.refresh(
-            lambda: answered(OK)
-        )
+        calls.handlers[REFRESH_USERS] = self._handle_refresh
         calls.handlers[GET_USERS] = self._handle_users_request
         if has_joined:
             node.users.mark_unverified_if_new()
 
-    def notify_peers(self, then: Callable[[], None]) -> None:
-        """Make the reachable peers load the current ACL, and then call `then`."""
+    def notify_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the current ACL, and then call `then`.
+
+        All nodes pause conditional commands from the call before a change until the one after it.
+        """
         others = self._view.reachable_peers() if self._view.semantics >= ACL_SEMANTICS else []
-        self._calls.call(others, [REFRESH_USERS], lambda _: then())
+        argv, name = [REFRESH_USERS], b"%d" % change
+        if self._view.semantics >= CONDITIONAL_SEMANTICS:
+            argv += [AFTER if has_ended else BEFORE, name]
+
+        def notify() -> None:
+            self._calls.call(others, argv, lambda _: then())
+
+        if has_ended:
+            self._node.conditional.resume(name)
+            notify()
+        else:
+            self._node.conditional.pause(name, notify)
+
+    def _handle_refresh(self, _: int, argv: Argv, answered: Answered) -> None:
+        node = self._node
+
+        def refreshed() -> None:
+            if argv[1:2] == [AFTER]:
+                node.conditional.resume(argv[2])
+            answered(OK)
+
+        if argv[1:2] == [BEFORE]:
+            node.conditional.pause(argv[2], lambda: node.users.refresh(refreshed))
+        else:
+            node.users.refresh(refreshed)
 
     def confirm(self, done: Callable[[bool], None]) -> None:
         """Confirm that the ACL is current, through a local replica or else through a remote leader.

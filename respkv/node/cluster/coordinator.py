@@ -660,12 +660,12 @@ class ClusterCoordinator:
         else:
             self._acl_sync.confirm(self._settings_sync.polling_first(done))
 
-    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
+    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
         """Make the reachable peers load the current ACL. Before `start`, none is reachable."""
         if self._acl_sync is None:
             then()
         else:
-            self._acl_sync.notify_peers(then)
+            self._acl_sync.notify_peers(change, has_ended, then)
 
     def readiness_fields(self) -> dict[str, object]:
         """Return the INFO fields on peers, voters, repairs and splits; none before `start`."""

@@ -82,9 +82,12 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
     if node.loading:
         raise CommandError(node.readiness.loading_error)
     is_load = argv[0] == b"RESPKV.LOADUSERS"
+    change = node.runtime.rng.below(1 << 30)
 
-    def refresh_all(then: Callable[[], None]) -> None:
-        node.call_soon(lambda: node.users.refresh(lambda: node.mode.sync_acl_to_peers(then)))
+    def refresh_all(has_ended: bool, then: Callable[[], None]) -> None:
+        node.call_soon(
+            lambda: node.users.refresh(lambda: node.mode.sync_acl_to_peers(change, has_ended, then))
+        )
 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now
@@ -93,9 +96,10 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
 
     def answered(done: Reply) -> None:
         if isinstance(done, CommandError):
+            refresh_all(True, lambda: None)
             end(done)
         else:
-            refresh_all(lambda: end(finish()))
+            refresh_all(True, lambda: end(finish()))
 
     def end(reply: Reply) -> None:
         node.router.answer(session, reply)
@@ -105,10 +109,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
         node.call_soon(session.resume if stays else session.quit)
 
     session.wait()
-    if is_load or argv[0] == b"RESPKV.SETUSER":
-        refresh_all(submit)  # so that nodes know which logins precede a password change
-    else:
-        submit()
+    refresh_all(False, submit)  # nodes also learn which logins precede a password change
     return LATER
 
 

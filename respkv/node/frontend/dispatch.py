@@ -25,6 +25,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
 from respkv.keyspace.positions.requests import unwrapped
+from respkv.node.acl.conditional import is_checked_by_replica, may_block
 from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
@@ -71,6 +72,7 @@ class Dispatcher(Session):
         self._is_deferred = False  # the current command will be dispatched again
         # Takes effect once all commands that were allowed under the older ACL are answered.
         self._next_principal = self.principal
+        self._conditional_principal = self.principal  # the conditional form of `_next_principal`
 
     def begin_input(self) -> None:
         """Start a group of commands that are dispatched together."""
@@ -139,8 +141,28 @@ class Dispatcher(Session):
             return True
         if self.acl_state == UNKNOWN and node.has_current_acl():
             self.acl_state = CURRENT
-        return self.acl_state == CURRENT and all(
-            prepared.surely_allows(command, argv) for argv in argvs
+        if not all(prepared.surely_allows(command, argv) for argv in argvs):
+            return False
+        if self.acl_state == UNKNOWN:
+            return self._make_conditional(command, argvs)
+        return self.acl_state == CURRENT and self._principal_suits(command, argvs)
+
+    def _make_conditional(self, command: Command, argvs: list[Argv]) -> bool:
+        """Switch to the conditional principal; return False if the run needs a confirmed ACL."""
+        node = self.node
+        if not (node.conditional.are_allowed() and is_checked_by_replica(self, command, argvs)):
+            return False
+        if self.principal is self._next_principal and self.login <= node.users.logins_confirmed:
+            self.principal = self._conditional_principal
+        return self.principal is self._conditional_principal
+
+    def _principal_suits(self, command: Command, argvs: list[Argv]) -> bool:
+        """Return False if a run must wait until the client's conditional commands are answered."""
+        return not self.principal.is_conditional or (
+            self.acl_state == CURRENT
+            and self.principal is self._conditional_principal
+            and self.node.conditional.are_allowed()
+            and not may_block(command, argvs)
         )
 
     def _count(self, command: Command, calls: int) -> None:
@@ -237,6 +259,10 @@ class Dispatcher(Session):
                     self._check_while_loading(command, argv)
                 elif node.users.must_wait(self):
                     self.wait_with([sent])
+                    return
+                if not self._principal_suits(command, [argv]):
+                    self.wait_with([sent])
+                    self.call_when_answered(lambda: None)
                     return
                 node.users.check(self, command, argv)
             if sent is not argv:
@@ -454,11 +480,14 @@ class Dispatcher(Session):
         """Run later commands as this user, with its permissions."""
         self.user_name = name = principal.name
         self._next_principal = principal
+        self._conditional_principal = Principal(name, principal.version, True)
         if name != self.principal.name or principal.version < self.principal.version:
             self.principal = principal
         may_do_all = user.is_unrestricted
         # Any user but `default` can be deleted at any time, so its commands are always checked.
         self.permissions = None if may_do_all and name == DEFAULT else user
+        if self.permissions is None and self.principal.is_conditional:
+            self.principal = principal
         self._prepared = None if self.permissions is None else user.prepared
         self.limited_user = b"" if may_do_all else name
         self._as_user.clear()

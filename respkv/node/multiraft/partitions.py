@@ -40,6 +40,7 @@ from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.semantics import CONDITIONAL_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.run import Argv
 
@@ -75,6 +76,7 @@ class Partitions:
         self.pairs = PairHeartbeats(view.own_number, self._step_replica)
         self.detector = FailureDetector(self._set_reachable, self._probe)
         self._senders: set[int] = set()  # the peers that have sent a message since the last tick
+        self._earlier_senders: set[int] = set()  # likewise, in the interval before
         self._elections = ElectionLog(view)
         self.calls = LeaderRpc(
             view, self.replicas, self.send, self._handle_change_request, node.runtime, starts
@@ -236,7 +238,12 @@ class Partitions:
         self.detector.tick(
             self._senders, self._node.config["cluster-election-timeout-ms"] // TICK_MS
         )
-        self._senders.clear()
+        self._node.conditional.is_available = (
+            self.view.semantics >= CONDITIONAL_SEMANTICS
+            and not self._node.users.acl_unverified
+            and self._is_in_contact()
+        )
+        self._earlier_senders, self._senders = self._senders, set()
         if self._ticks % ANNOUNCE_TICKS == 0:
             for partition in self.groups:
                 self._announce(partition)
@@ -261,6 +268,15 @@ class Partitions:
         elif self._node.replication_waits:
             self.replicas[0].request_replication_progress()
         self.retry_held()
+
+    def _is_in_contact(self) -> bool:
+        """Return whether the leader and a majority of some partition were heard within two ticks."""
+        heard = {self.view.own_number, *self._senders, *self._earlier_senders}
+        for replica in self.replicas.values():
+            raft = replica.raft
+            if raft.leader_id in heard and 2 * len(heard & set(raft.voters)) > len(raft.voters):
+                return True
+        return False
 
     def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
         """Handle a peer's request to change the function libraries, the settings or the ACL."""
@@ -474,6 +490,8 @@ class Partitions:
             self._runtime.request_end_of_turn()
             self._node.call_soon(self.retry_held)
         else:
+            self._node.conditional.is_available = False
+            self._earlier_senders.discard(number)
             for replica in self.groups.values():
                 if replica.raft.leader_id == number:
                     replica.raft.leader_lost()

@@ -10,6 +10,7 @@ from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import (
     CommandError,
     DataDamaged,
+    Discarded,
     InvariantViolation,
     LogTimeBehind,
     ScriptTooSlow,
@@ -20,7 +21,7 @@ from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
-from respkv.replica.principal import NODE, Principal
+from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
@@ -110,6 +111,8 @@ class Transaction:
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Run all commands, or none (a null array) when a watched key has changed."""
+        if self.principal.fails_condition(keyspace):
+            raise Discarded(NOT_CURRENT)
         if self.ticket is not None:
             return self._run_once(keyspace, self.ticket)
         return self._run_all(keyspace)

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from respkv.replica.batch import Item
+from respkv.replica.batch import READ, Item
+from respkv.replica.client import Client
 
 LATE_TICKS: Final = 3  # after this, a ReadIndex request or its response is presumed lost
 
@@ -39,6 +40,17 @@ class ReadIndexQueue:
         self._unassigned.append(item)
         if after_serial > self._unassigned_after_serial:
             self._unassigned_after_serial = after_serial
+
+    def pop_latest(self, client: Client) -> list[Item]:
+        """Remove and return the last reads without a round, if they are all the client's barriers."""
+        first = len(self._unassigned) - client.barriers
+        items = self._unassigned[first:]
+        if first < 0 or not all(item[0] is client and item[4] == READ for item in items):
+            return []
+        del self._unassigned[first:]
+        if first == 0:
+            self._unassigned_after_serial = 0
+        return items
 
     def has_unassigned(self) -> bool:
         """Return whether there are reads that no round was started for."""

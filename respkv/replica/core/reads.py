@@ -97,7 +97,8 @@ class ReadPath(ReplicaBase):
             keyspace.select(client.db)
         replies: list[Reply] = []
         is_complete = True
-        run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
+        needs_check = keyspace.has_feed or client.principal.is_conditional
+        run = checked(handler, client.principal, keyspace) if needs_check else handler
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
         try:
@@ -211,11 +212,23 @@ class ReadPath(ReplicaBase):
     def _is_confirmed(self, client: Client) -> bool:
         """Return whether all writes acknowledged before the client's requests arrived are applied.
 
-        A restricted user's requests have already waited for a round, which confirmed the ACL.
+        A restricted user's requests may have waited for a round, which confirmed the ACL.
         """
         if self.is_sole_voter:
             return self.serving
         return self.read_queue.covers(client.input_serial, self.applied_index)
+
+    def _batch_waiting_reads(self, client: Client) -> bool:
+        """Before a write, move the client's latest reads into the batch; return whether all moved.
+
+        The write then need not wait for their round, because its commit confirms them.
+        """
+        if client.held or self.refusals.flags or self.redirects:
+            return False
+        for _, handler, argvs, db, _, _ in self.read_queue.pop_latest(client):
+            client.barriers -= 1
+            self.join_batch(client, handler, argvs, READ, db)
+        return client.barriers == 0
 
     def _read_in_batch(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
@@ -283,7 +296,7 @@ class ReadPath(ReplicaBase):
         keyspace.context.leader_ms = self.log_clock.now_ms()
         keyspace.select(client.db)
         began = keyspace.node.command_stats.clock()
-        run = checked(handler, client.principal, keyspace) if keyspace.has_feed else handler
+        run = checked(handler, client.principal, keyspace)
         try:
             replies = [execute(run, keyspace, argv) for argv in argvs]
         except (LogTimeBehind, ScriptTooSlow, RecordDamaged):

@@ -64,7 +64,7 @@ class WritePath(ReadPath):
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
-        if client.barriers:
+        if client.barriers and not self._batch_waiting_reads(client):
             client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
         if self.redirects:
@@ -126,7 +126,7 @@ class WritePath(ReadPath):
         if not raws and not transaction.is_speculative:
             self._submit_read(client, transaction, [argv])
             return
-        if client.barriers:
+        if client.barriers and not self._batch_waiting_reads(client):
             client.hold(
                 partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
             )

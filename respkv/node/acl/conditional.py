@@ -1,0 +1,90 @@
+"""Conditional commands: a restricted user's data commands that do not wait for an ACL confirmation.
+
+Such a command runs only if its partition has no newer ACL than the one that allowed it. So its own
+commit or read round confirms the ACL. That check (`replica/principal.py`) and `is_checked_by_replica`
+provide the safety. `ConditionalCommands` only keeps the condition from failing on a healthy node.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.commands.common.blocking import may_wait
+from respkv.commands.table import (
+    BLOCKING,
+    CONNECTION,
+    MOVABLE_KEYS,
+    SCRIPT,
+    TABLE,
+    WRITE,
+    Argv,
+    Command,
+)
+from respkv.node.clients.session import Session
+from respkv.node.runtime.loop import Loop
+from respkv.scripts.cache import is_evalsha, is_function
+
+PAUSE_SECONDS_MAX: Final = 15.0  # the node that changes the ACL may fail before it ends the pause
+DRAIN_POLL_SECONDS: Final = 0.005
+DRAIN_POLLS_MAX: Final = 200  # well within the timeout of the RPC that waits for them
+
+
+class ConditionalCommands:
+    """Decides when this node submits conditional commands."""
+
+    def __init__(self, clients: dict[int, Session], loop: Loop) -> None:
+        self.is_available = False  # all nodes support them, and a leader is in contact
+        self._changes: set[bytes] = set()  # the ids of the ACL changes under way
+        self._clients = clients
+        self._loop = loop
+
+    def are_allowed(self) -> bool:
+        """Return whether a conditional command is likely to run."""
+        return self.is_available and len(self._changes) == 0
+
+    def pause(self, change: bytes, then: Callable[[], None]) -> None:
+        """Allow none during an ACL change; call `then` once those in flight are answered."""
+        self._changes.add(change)
+        self._loop.call_later(PAUSE_SECONDS_MAX, partial(self.resume, change))
+        self._drain(list(self._clients.values()), DRAIN_POLLS_MAX, then)
+
+    def resume(self, change: bytes) -> None:
+        """End the pause for one change."""
+        self._changes.discard(change)
+
+    def _drain(self, clients: list[Session], polls: int, then: Callable[[], None]) -> None:
+        busy = [each for each in clients if each.principal.is_conditional and not each.is_answered]
+        if busy and polls:
+            self._loop.call_later(DRAIN_POLL_SECONDS, partial(self._drain, busy, polls - 1, then))
+        else:
+            then()
+
+
+def is_checked_by_replica(client: Session, command: Command, argvs: list[Argv]) -> bool:
+    """Return whether a run has no effect until a current replica has checked its principal."""
+    flags = command.flags
+    if client.reads_followers and not flags & WRITE:
+        return False
+    if flags & CONNECTION:
+        if command.name == b"EXEC":
+            return _has_data_commands_only(client)
+        return command.name in (b"MULTI", b"WATCH")
+    if flags & SCRIPT:  # EVAL would cache its source; a script without keys may run on this node
+        is_stored = is_evalsha(command) or is_function(command)
+        return is_stored and all(argv[2] != b"0" for argv in argvs)
+    return (command.keys[0] != 0 or flags & MOVABLE_KEYS != 0) and not may_block(command, argvs)
+
+
+def may_block(command: Command, argvs: list[Argv]) -> bool:
+    """Return whether a run may stay in flight through any number of ACL changes."""
+    return command.flags & BLOCKING != 0 and any(may_wait(command, argv) for argv in argvs)
+
+
+def _has_data_commands_only(client: Session) -> bool:
+    """In cluster mode, a transaction reaches a replica only if it has a key."""
+    transaction = client.transaction
+    if transaction is None or not transaction.commands:
+        return False
+    first = TABLE.get(transaction.commands[0][1][0])
+    has_key = first is not None and first.keys[0] != 0
+    return has_key and not any(is_local for _, _, is_local in transaction.commands)

@@ -1,0 +1,119 @@
+"""The commit or the read round of a restricted user's command also confirms the ACL."""
+
+from hashlib import sha1
+
+import pytest
+
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+
+SCRIPT = b"return redis.call('set', KEYS[1], 'bob')"
+SHA = sha1(SCRIPT).hexdigest()
+UNITS = (
+    "GET KEY",
+    "SET KEY bob",
+    "GET KEY;SET KEY bob",
+    "MULTI;SET KEY bob;GET KEY;EXEC",
+    "WATCH KEY;GET KEY",
+    f"EVALSHA {SHA} 1 KEY",
+    "RESPKV.ONCE id 1 SET KEY bob",
+)
+NOT_CONFIRMED = "TRYAGAIN no leader has confirmed"
+
+
+def three_nodes(place: str) -> SimulatedCluster:
+    if place == "cluster":
+        return SimulatedCluster("--cluster-partitions", "3")
+    return SimulatedReplicatedCluster()
+
+
+def prepare(nodes: SimulatedCluster, place: str) -> tuple[SimulatedNode, SimulatedNode, str]:
+    """Create bob; return his node, another node, and a key that his node serves."""
+    if isinstance(nodes, SimulatedReplicatedCluster):
+        node, key = nodes.leader() if place == "leader" else nodes.followers()[0], "key"
+    else:
+        node, key = nodes.nodes[0], nodes.key_led_by(nodes.nodes[0]).decode()
+    assert InlineClient(node)("ACL SETUSER bob on >pw ~key* &* +@all") == b"OK"
+    assert node.call("SCRIPT", "LOAD", SCRIPT) == SHA.encode()
+    nodes.advance(0.2)
+    return node, next(each for each in nodes.nodes if each is not node), key
+
+
+def as_bob(node: SimulatedNode) -> InlineClient:
+    client = InlineClient(node, "bob pw")
+    assert client("PING") == b"PONG"  # confirms the login
+    return client
+
+
+@pytest.mark.parametrize("place", ["leader", "follower", "cluster"])
+def test_a_restricted_user_waits_for_as_many_round_trips_as_default(place: str) -> None:
+    with three_nodes(place) as nodes:
+        node, _, key = prepare(nodes, place)
+        clients = InlineClient(node), as_bob(node)
+        for sender in nodes.nodes:
+            sender.machine.sync_us = (100, 100)
+            for recipient in nodes.nodes:
+                nodes.delay(sender, recipient, 0.02)
+
+        def round_trips(client: InlineClient, unit: str) -> int:
+            began = nodes.world.now
+            replies = client.pipeline(*unit.replace("KEY", key).split(";"))
+            assert not any(isinstance(reply, str) for reply in replies), replies
+            return (nodes.world.now - began) // 40_000
+
+        for unit in UNITS:
+            is_forwarded = place == "follower" and ("SET" in unit or "EVAL" in unit)
+            assert [round_trips(each, unit) for each in clients] == [1 + is_forwarded] * 2, unit
+
+
+@pytest.mark.parametrize("place", ["leader", "follower", "cluster"])
+def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) -> None:
+    """The new bob has the same permissions, so checking the rules again would not be enough."""
+    local = ["PUBLISH a b", "EXEC", f"EVALSHA {SHA} 0", "DBSIZE"]
+    with three_nodes(place) as nodes:
+        node, other, key = prepare(nodes, place)
+        clients = [(as_bob(node), unit) for unit in ("GET KEY", *UNITS, *local)]
+        assert clients[0][0]("READONLY") == b"OK"
+        assert clients[-3][0].pipeline("MULTI", "PUBLISH a b") == [b"OK", b"QUEUED"]
+        nodes.cut(node)
+        node.pause()
+        nodes.advance(2)
+        admin = InlineClient(other)
+        assert admin.until_run("ACL DELUSER bob") == 1
+        assert admin("ACL SETUSER bob on >new ~key* &* +@all") == b"OK"
+        for client, unit in clients:
+            client.send_all(*unit.replace("KEY", key).split(";"))
+        node.resume()
+        nodes.advance(0.01)
+        nodes.heal()
+        for client, unit in clients:
+            reply = str([client.reply() for _ in unit.split(";")][-1])
+            assert NOT_CONFIRMED in reply or reply.startswith(("closed", "MOVED")), (unit, reply)
+        assert node.call("GET", key) is None
+
+
+@pytest.mark.parametrize("place", ["follower", "cluster"])
+def test_changes_to_other_users_refuse_no_command(place: str) -> None:
+    with three_nodes(place) as nodes:
+        node, other, key = prepare(nodes, place)
+        bob, admin = as_bob(node), InlineClient(other)
+        lines = [f"WATCH {key}", f"INCR {key}"] * 30  # each write waits for its WATCH
+        bob.send_all(*lines)
+        changes = "ACL SETUSER eve on", "ACL DELUSER eve"
+        admin.send_all(*changes)
+        assert [bob.reply() for _ in lines][1::2] == list(range(1, 31))
+        for count in range(31, 61):
+            assert bob(f"INCR {key}") == count
+        assert [admin.reply() for _ in changes] == [b"OK", 1]
+
+
+def test_a_blocked_call_behind_a_write_survives_a_change_and_a_failover() -> None:
+    with SimulatedReplicatedCluster() as nodes:
+        node, _, _ = prepare(nodes, "follower")
+        bob, admin = as_bob(node), InlineClient(node)
+        bob.send_all("SET key 1", "BLPOP keys 0")
+        assert bob.reply() == b"OK"
+        assert admin("ACL SETUSER eve on") == b"OK"
+        nodes.leader().kill()
+        assert admin.until_run("RPUSH keys x") == 1
+        assert bob.reply() == [b"keys", b"x"]
