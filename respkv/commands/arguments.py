@@ -33,6 +33,10 @@ def int64_or_none(raw: bytes | bytearray) -> int | None:
         number = short_number(raw)
         if number >= 0 and (raw[0] != 0x30 or len(raw) == 1):
             return number
+        if len(raw) > 1 and raw[0] == 0x2D and raw[1] != 0x30:  # "-", but not "-0"
+            number = short_number(raw[1:])
+            if number > 0:
+                return -number
     if not raw or len(raw) > 20:
         return None
     try:

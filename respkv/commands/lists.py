@@ -203,7 +203,7 @@ def linsert(keyspace: Keyspace, argv: Argv) -> int:
 @command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete")
 def lrem(keyspace: Keyspace, argv: Argv) -> int:
     count = parse_int64(argv[2])
-    list_ = lookup_list(keyspace, argv[1])
+    list_ = _lookup_any(keyspace, argv[1])
     if list_ is None:
         return 0
     removed = list_.remove(argv[3], count >= 0, abs(count))

@@ -236,7 +236,8 @@ def _new_id(last_id: int, options: TrimOptions, now_ms: int) -> int:
         )
     new_id = options.new_id
     if new_id == AUTOMATIC:
-        return max(now_ms << 64, last_id + 1)
+        new_id = now_ms << 64
+        return new_id if new_id > last_id else last_id + 1
     if not options.sequence_given and last_id >> 64 == new_id >> 64:
         if last_id & SEQUENCE_MASK == SEQUENCE_MASK:
             raise _too_large()  # Redis gives this error for a sequence overflow too

@@ -17,7 +17,7 @@ from respkv.keyspace.packed.base import (
 )
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.list import List
+from respkv.keyspace.types.list import List, without
 from respkv.keyspace.types.values import SMALL_ELEMENTS
 
 
@@ -52,6 +52,14 @@ class PackedList(Packed):
         start = len(data) - data[first - 1]
         self.data = head + data[HEADER_BYTES : first - 1] + data[first:start]
         return data[start:]
+
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
+        count = self.data[0]
+        items = without(self.between(0, count), item, left, limit or count)
+        if len(items) < count:
+            self.data = header(len(items), 0, 0) + sizes_of(items) + b"".join(items)
+        return count - len(items)
 
     def between(self, start: int, end: int) -> list[bytes]:
         """Return the items of the existing positions start <= position < end."""

@@ -223,7 +223,7 @@ class List(Container):
             block = blocks[at]
             if not block.may_hold(item):
                 continue
-            block.items = _without(self._loose(block), item, left, wanted - removed)
+            block.items = without(self._loose(block), item, left, wanted - removed)
             removed += block.count - len(block.items)
             block.count = len(block.items)
             changed.append(at)
@@ -361,7 +361,7 @@ def bounds(count: int, first: int, last: int) -> tuple[int, int]:
     return (0, 0) if first > last else (first, last + 1)
 
 
-def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:
+def without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:
     """Return the items without at most `limit` that equal `item`, beginning at one end."""
     remaining: list[bytes] = []
     for each in items if left else items[::-1]:

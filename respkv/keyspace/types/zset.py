@@ -109,8 +109,8 @@ class ZSet(Container):
 
     def remove_slice(self, start: int, stop: int) -> None:
         """Remove the members of ranks start <= rank < stop."""
-        for entry in self.order.remove_slice(start, stop):
-            self._forget(entry[1])
+        for member in self.order.remove_slice(start, stop):
+            self._forget(member)
 
     def without(self, start: int, stop: int) -> "ZSet":
         """Return a new sorted set without the ranks start <= rank < stop, in log order."""

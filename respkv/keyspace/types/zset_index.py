@@ -93,12 +93,13 @@ class ScoreIndex:
         self._delete(at, offset)
         return entry
 
-    def remove_slice(self, start: int, stop: int) -> list[Entry]:
-        """Remove and return the entries of ranks start <= rank < stop."""
-        removed = self.slice(start, stop)
+    def remove_slice(self, start: int, stop: int) -> list[bytes]:
+        """Remove the entries of ranks start <= rank < stop, and return their members."""
+        removed = self.members(start, stop)
         if len(removed) <= REMOVED_SINGLY:
-            for score, member in removed:
-                self.remove(score, member)
+            for at, offset, end in self._parts(start, stop)[::-1]:  # an emptied block is dropped
+                for _ in range(offset, end):
+                    self._delete(at, offset)
             return removed
         at, offset = self._find(start)
         missing = len(removed)
