@@ -153,15 +153,16 @@ class Engine:
 
 
 def _reply_of(program: Program, state: LuaState, result: tuple[Any, ...]) -> Reply:
-    if result[0] == b"status":
+    kind: bytes = result[0]
+    if kind == b"status":
         return OK if result[1] == b"OK" else status(result[1])
-    if result[0] == b"texts":
+    if kind == b"texts":
         return list(result[2:])
-    if result[0] == b"many_texts":
+    if kind == b"many_texts":
         return list(state.words(result[1]))
-    if result[0] == b"words":
+    if kind == b"words":
         return reply_of(iter(result[1:]), state.resp)
-    if result[0] == b"many":
+    if kind == b"many":
         return reply_of(state.words(result[1]), state.resp)
     message, source, line = map(quoted, result[1:])
     if not source:

@@ -18,12 +18,13 @@ from respkv.errors import CommandError, ScriptTooSlow
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
-from respkv.scripts.lua_values import EXACT_MAX, argument, words_of
+from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
+from respkv.scripts.native_json import NativeDecoder
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
 from respkv.scripts.tail_calls import without_tail_calls
 from respkv.system import system
-from respkv.wire.reply import OK, Reply, SteppedReply, frozen
+from respkv.wire.reply import OK, Reply, SteppedReply, format_double, frozen
 
 logger = logging.getLogger(__name__)
 
@@ -34,7 +35,6 @@ IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
 SOURCE_BYTES_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
 COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
 COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
-PORTION: Final = 1_000  # values passed to Lua at once; its stack is limited to 8,000
 LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
 # Checkpoints allowed in a read that cannot be preempted: about 2 ms
 READ_CHECKPOINTS_MAX: Final = 40
@@ -109,6 +109,7 @@ class LuaState:
                 [argument(word) or b"" for word in words]
             ),
             b"sha1hex": shebang.sha_of,
+            b"json_decoder": lambda null: NativeDecoder(self._runtime, null).decode,
             b"log": _log,
             b"setresp": self._set_resp,
             b"without_tail_calls": without_tail_calls,
@@ -257,16 +258,15 @@ class LuaState:
     # --- host functions, called by the sandbox -----------------------------------------------
 
     def _call(self, *values: Any) -> Any:
-        for value in values:
-            if type(value) is not bytes:
-                break
-        else:
-            if values:
-                return self._answer(list(values))
+        argv = list(values)
+        if not argv:
             return False, b"error", NO_ARGUMENT
-        argv = [argument(value) for value in values]
-        if None in argv:
-            return False, b"error", ARGUMENT_TYPES
+        for position, value in enumerate(argv):
+            if not isinstance(value, bytes):
+                converted = argument(value)
+                if converted is None:
+                    return False, b"error", ARGUMENT_TYPES
+                argv[position] = converted
         return self._answer(argv)
 
     def _add_arguments(self, *values: Any) -> None:
@@ -282,14 +282,20 @@ class LuaState:
             return False, b"ended"
         try:
             reply = self._caller.call(argv)
-            if type(reply) is bytes and len(reply) < SMALL_BYTES:
+            if isinstance(reply, bytes) and len(reply) < SMALL_BYTES:
                 return reply
-            if type(reply) is int and -EXACT_MAX <= reply <= EXACT_MAX:
+            if is_exact_integer(reply):
                 return reply
             if reply is OK:
                 return True
             if reply is None:
                 return False if self.resp == 2 else None
+            if self.resp == 2:
+                if isinstance(reply, float):
+                    return format_double(reply)
+                values: list[Any] = [False, True]
+                if append_plain(reply, values):
+                    return tuple(values)
             return self._long_answer(reply)
         except CommandError as error:
             self._caller.count_error(argv)
@@ -308,7 +314,7 @@ class LuaState:
         if type(reply) is list and set(map(type, reply)) <= {bytes}:
             size = sum(map(len, reply))
             if len(reply) <= PORTION and size < SMALL_BYTES:
-                return False, b"texts", *reply
+                return False, True, *reply
             self._lift(size)
             self._pending = iter(reply)
             return False, b"many", len(reply)

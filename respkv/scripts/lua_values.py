@@ -3,7 +3,7 @@
 Values cross the boundary as flat sequences of *words*; `lua/replies.lua` describes the encoding.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import isfinite
 from typing import Any, Final
 
@@ -24,10 +24,58 @@ from respkv.wire.reply import (
 
 INTEGER_MIN: Final = -(1 << 63)
 EXACT_MAX: Final = 1 << 53  # a double can hold every integer up to here
+PORTION: Final = 1_000  # values passed to Lua at once; its stack is limited to 8,000
+PLAIN_BYTES_MAX: Final = 16_000  # a `PORTION` of such strings is still a small reply
 WORDS_AT_ONCE: Final = 10_000  # between two preemption checkpoints
 NUMBER, OKAY, ERROR, DOUBLE, MAP, SET, BIG_NUMBER, VERBATIM, NIL, TRUE, FALSE = range(-1, -12, -1)
 
 Words = list[Any]
+
+
+def append_plain(reply: Reply, values: list[Any]) -> bool:
+    """Append the items of a RESP2 reply if it is a short, flat array; return whether it is one.
+
+    Lua makes a table of them in one instruction, whereas it reads words one by one.
+    """
+    if isinstance(reply, MapReply):
+        return _append_pairs(reply.keys, reply.values, values)
+    if isinstance(reply, Pairs):
+        return _append_pairs(reply.items, reply.values, values)
+    items = reply.items if isinstance(reply, SetReply) else reply
+    if not isinstance(items, list) or len(items) > PORTION:
+        return False
+    return all(_append_item(item, values) for item in items)
+
+
+def _append_pairs(firsts: list[Any], seconds: Sequence[Any], values: list[Any]) -> bool:
+    if 2 * len(firsts) > PORTION:
+        return False
+    for position, first in enumerate(firsts):
+        if not _append_item(first, values) or not _append_item(seconds[position], values):
+            return False
+    return True
+
+
+def _append_item(item: object, values: list[Any]) -> bool:
+    if isinstance(item, bytes):
+        values.append(item)
+        return len(item) <= PLAIN_BYTES_MAX
+    if item is None:
+        values.append(False)
+    elif isinstance(item, float):
+        values.append(format_double(item))
+    elif is_exact_integer(item):
+        values.append(item)
+    else:
+        return False
+    return True
+
+
+def is_exact_integer(value: object) -> bool:
+    """Return whether a value is an integer that a Lua number holds exactly."""
+    return (
+        isinstance(value, int) and not isinstance(value, bool) and -EXACT_MAX <= value <= EXACT_MAX
+    )
 
 
 def words_of(reply: Reply, resp: int) -> Words:
@@ -122,18 +170,21 @@ def argument(value: Any) -> bytes | None:
     """Return an argument of redis.call as a command gets it; None if its type is not allowed."""
     if type(value) is bytes:
         return value
-    if type(value) is int:
-        return b"%d" % value if abs(value) < EXACT_MAX else b"%.17g" % value
-    if type(value) is float:
+    if is_exact_integer(value):
+        number: int = value
+        return b"%d" % number
+    if type(value) in (int, float):
         if value != value:
             return b"-nan" if str(value).startswith("-") else b"nan"
         return b"%.17g" % value
     return None
 
 
-def integer(number: float) -> int:
+def integer(number: Any) -> int:
     """Convert a Lua number to an integer reply, truncating like a C cast."""
-    if isinstance(number, float) and not isfinite(number):
+    if isinstance(number, int):  # lupa passes those that fit in 64 bits
+        return number
+    if not isfinite(number):
         return INTEGER_MIN
     whole = int(number)
     return whole if -(1 << 63) <= whole < 1 << 63 else INTEGER_MIN
@@ -149,7 +200,7 @@ def _read(words: Iterator[Any], resp: int, word: Any) -> Reply:
         return word
     if word is not True:
         return integer(word)
-    kind = next(words)
+    kind: bytes = next(words)
     if kind == b"list":
         return _read_items(words, resp, next(words))
     if kind == b"nil":

@@ -48,7 +48,7 @@ class EntryEffects:
 
     def begin(self, db: int, watches: list[Watched] | None = None) -> None:
         """Begin a script of a client in database `db`, or its transaction if `watches` is given."""
-        self._called = []
+        self._called.clear()
         self._called_db = db
         self._is_transaction = watches is not None
         if watches:

@@ -192,7 +192,9 @@ guard.complain = items.complain
 
 -- Converts a number to a C int; a number that does not fit in 64 bits becomes 0.
 function guard.c_int(number)
-  if not (number > -2 ^ 63 and number < 2 ^ 63) then
+  if number % 2 ^ 31 == number and number % 1 == 0 then
+    return number + 0 -- not -0
+  elseif not (number > -2 ^ 63 and number < 2 ^ 63) then
     return 0
   end
   number = number < 0 and -floor(-number) or floor(number)

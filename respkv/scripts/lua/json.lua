@@ -1,19 +1,22 @@
 -- The `cjson` library: JSON encoding as in Redis, and its settings, which persist across scripts.
 
-local guard, load_decoder, buffers = ...
+local guard, load_decoder, buffers, new_native_decoder = ...
 
 local error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
   = error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
 local find, format, gsub, huge, sub = string.find, string.format, string.gsub, math.huge, string.sub
 local borrow, join = buffers.borrow, buffers.join
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
-local contents_of, pcall = guard.contents_of, pcall
+local contents_of, gcinfo, pcall = guard.contents_of, gcinfo, pcall
 
 local INT_MAX = 2 ^ 31 - 1
 local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Redis' stack
 local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
 local PIECE = 32768 -- bytes of a string that are escaped at once
 local CACHED_BELOW = 10000 -- the texts of smaller positive integers are kept once they are used
+local NATIVE_MIN = 32 -- bytes of a document; a shorter one is decoded faster than Python is called
+local NATIVE_MAX = 32768 -- the native decoder reaches no checkpoint, and its tables must fit in the memory headroom
+local FULL_KIB = guard.memory_max / 1024
 
 local null = newproxy(true)
 getmetatable(null).__tostring = function()
@@ -296,6 +299,8 @@ end
 
 -- --- the library --------------------------------------------------------------------------------------
 
+local decode_natively = new_native_decoder(null)
+
 local function new()
   charge(1000)
   local settings = {
@@ -332,6 +337,13 @@ local function new()
       text = tostring(text)
     elseif type(text) ~= "string" then
       wrong_type(1, "decode", "string", text)
+    end
+    if #text >= NATIVE_MIN and #text <= NATIVE_MAX and gcinfo() <= FULL_KIB then
+      charge(100 + #text)
+      local decoded = decode_natively(text, settings.decode_depth)
+      if decoded then
+        return decoded
+      end
     end
     local ok, value = pcall(decode, text)
     if not ok then

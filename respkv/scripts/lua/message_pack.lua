@@ -207,6 +207,9 @@ for size = 0, 31 do
   TEXT_SIZES[0xA0 + size] = size
 end
 
+local IS_CONSTANT = {[0xC0] = true, [0xC2] = true, [0xC3] = true} -- by mark: nil, false and true
+local CONSTANTS = {[0xC2] = false, [0xC3] = true}
+
 local READERS = {} -- by mark; they also take the depth, and the mark
 
 local function read(at, depth)
@@ -223,7 +226,7 @@ local function refuse_format()
   error("Bad data format in input.", 0)
 end
 
--- The loops over arrays and maps read short strings and small integers themselves, to save the calls.
+-- The loops over arrays and maps read short strings, small integers and constants themselves, to save the calls.
 
 local function read_array(at, count, depth)
   if depth >= DEPTH_READ_MAX and count > 0 then
@@ -233,7 +236,10 @@ local function read_array(at, count, depth)
   while position < count do
     position = position + 1
     local mark, high, low = byte(data, at, at + 2)
-    if not low then
+    if IS_CONSTANT[mark] then
+      list[position] = CONSTANTS[mark]
+      at = at + 1
+    elseif not low then
       list[position], at = read(at, depth + 1)
     elseif mark == 0xCD then
       list[position] = high * 256 + low
@@ -293,6 +299,9 @@ local function read_map(at, count, depth)
     elseif mark < 0x80 then
       members[key] = mark
       at, mark = at + 1, high
+    elseif IS_CONSTANT[mark] then
+      members[key] = CONSTANTS[mark]
+      at, mark = at + 1, high
     elseif mark == 0xCD and low then
       members[key] = high * 256 + low
       at = at + 3
@@ -313,20 +322,17 @@ local function read_uint64(at) -- as times in milliseconds are
   return (((a * 256 + b) * 256 + c) * 256 + d) * 2 ^ 32 + (((e * 256 + f) * 256 + g) * 256 + h), at + 8
 end
 
-local function read_text8(at)
-  return take(at + 1, byte(data, at) or 1)
-end
-
-local function constant(value)
-  return function(at)
-    return value, at
-  end
+local function read_constant(at, _, mark)
+  return CONSTANTS[mark], at
 end
 
 local function sized(size, read_sized)
   return function(at, depth)
-    local bytes, after = take(at, size)
-    return read_sized(after, to_integer(bytes), depth)
+    if at + size > ending then
+      error("Missing bytes in input.", 0)
+    end
+    local a, b, c, d = byte(data, at, at + size - 1)
+    return read_sized(at + size, d and ((a * 256 + b) * 256 + c) * 256 + d or b and a * 256 + b or a, depth)
   end
 end
 
@@ -350,13 +356,13 @@ define(0xE0, 0xFF, function(at, _, mark)
   return mark - 0x100, at
 end)
 for mark, reader in next, {
-  [0xC0] = constant(nil), [0xC2] = constant(false), [0xC3] = constant(true),
+  [0xC0] = read_constant, [0xC2] = read_constant, [0xC3] = read_constant,
   [0xCA] = of_size(4, binary.to_float), [0xCB] = of_size(8, binary.to_double),
   [0xCC] = of_size(1, byte), [0xCD] = of_size(2, to_integer), [0xCE] = of_size(4, to_integer), [0xCF] = read_uint64,
   [0xD0] = of_size(1, to_integer, true), [0xD1] = of_size(2, to_integer, true),
   [0xD2] = of_size(4, to_integer, true), [0xD3] = of_size(8, to_integer, true),
   [0xC4] = sized(1, take), [0xC5] = sized(2, take), [0xC6] = sized(4, take),
-  [0xD9] = read_text8, [0xDA] = sized(2, take), [0xDB] = sized(4, take),
+  [0xD9] = sized(1, take), [0xDA] = sized(2, take), [0xDB] = sized(4, take),
   [0xDC] = sized(2, read_array), [0xDD] = sized(4, read_array),
   [0xDE] = sized(2, read_map), [0xDF] = sized(4, read_map),
 } do

@@ -5,7 +5,7 @@ local host, guard, replies = ...
 local error, gcinfo, rawget, select, tonumber, tostring, type, unpack
   = error, gcinfo, rawget, select, tonumber, tostring, type, unpack
 local concat, find, format, sub = table.concat, string.find, string.format, string.sub
-local check_memory, line_of_script = guard.check_memory, guard.line_of_script
+local call, check_memory, line_of_script = host.call, guard.check_memory, guard.line_of_script
 
 local AT_ONCE = 50 -- arguments per call into Python, whose cost grows quadratically
 local FULL_KIB = guard.memory_max / 1024
@@ -26,10 +26,8 @@ end
 -- --- commands -----------------------------------------------------------------------------------------
 
 -- For a reply that is not a plain value, Python returns `false`, one of these names, and its data.
+-- For a short list of plain values, it returns `false`, `true` and the values.
 local KINDS = {
-  texts = function(...)
-    return {...}
-  end,
   words = replies.described,
   many_words = replies.long_described,
   many = replies.long_list,
@@ -46,6 +44,8 @@ local function reply_of_call(value, kind, ...)
       return {ok = "OK"}
     end
     return value
+  elseif kind == true then
+    return {...}
   elseif kind == "error" then
     error(failure((...)), 0)
   end
@@ -74,7 +74,7 @@ function redis.call(...)
   if select("#", ...) > AT_ONCE then
     return reply_of_call(call_with_many(...))
   end
-  return reply_of_call(host.call(...))
+  return reply_of_call(call(...))
 end
 
 function redis.pcall(...)
@@ -84,7 +84,7 @@ function redis.pcall(...)
   if select("#", ...) > AT_ONCE then
     return reply_of_pcall(call_with_many(...))
   end
-  return reply_of_pcall(host.call(...))
+  return reply_of_pcall(call(...))
 end
 
 -- --- other functions ----------------------------------------------------------------------------------

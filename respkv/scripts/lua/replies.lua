@@ -219,23 +219,33 @@ function describe(value, depth)
   elseif describe_special(value, depth) then
     return
   end
-  weigh(0)
-  put(true, "list", 0)
-  local place, position = length, 1
+  local out, type, place = out, type, length + 3
+  out[place - 2], out[place - 1], out[place] = true, "list", 0
+  local last, count, size = place, 0, 0
+  local has_metatable = getmetatable(value) ~= nil
   while true do
-    local item = rawget(value, position)
-    if type(item) == "string" then
-      weigh(#item)
-      length = length + 1
-      out[length] = item
-    elseif item == nil then
-      break
+    local item
+    if has_metatable then
+      item = rawget(value, count + 1)
     else
-      describe(item, depth + 1)
+      item = value[count + 1]
     end
-    position = position + 1
+    if item == nil then
+      break
+    end
+    count, kind = count + 1, type(item)
+    if kind == "string" or kind == "number" then
+      last = last + 1
+      out[last] = item
+      size = size + (kind == "string" and #item + 32 or 32)
+    else
+      weight, length = weight + size, last
+      describe(item, depth + 1)
+      last, size = length, 0
+    end
   end
-  out[place] = position - 1
+  out[place], length = count, last
+  weigh(size)
 end
 
 -- Returns a table's length if it is a list of strings within the size limit of a result.

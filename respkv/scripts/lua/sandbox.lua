@@ -16,7 +16,7 @@ end
 
 local collectgarbage, error, gcinfo, pcall, rawget, rawset, select, setfenv, tostring, type, xpcall
   = collectgarbage, error, gcinfo, pcall, rawget, rawset, select, setfenv, tostring, type, xpcall
-local dump, format, loadstring = string.dump, string.format, loadstring
+local dump, format, loadstring, unpack = string.dump, string.format, loadstring, unpack
 
 local items = chunks.pattern_items()
 local guard = chunks.guard(host, items)
@@ -37,7 +37,8 @@ local IDLE_KIB = host.idle_max / 1024
 local globals = base
 for name, library in next, {
   string = strings, table = tables, math = numbers, coroutine = coroutines, redis = redis,
-  cjson = chunks.json(guard, chunks.json_decode, buffers), cmsgpack = chunks.message_pack(guard, binary, buffers),
+  cjson = chunks.json(guard, chunks.json_decode, buffers, host.json_decoder),
+  cmsgpack = chunks.message_pack(guard, binary, buffers),
   struct = chunks.struct(guard, binary), bit = chunks.bit(guard),
 } do
   globals[name] = guard.protect(library)
@@ -107,13 +108,11 @@ local function add(...)
   end
 end
 
--- Sets KEYS, the first `count`, and ARGV.
-local function set_arguments(count, ...)
-  local all = {...}
-  if many then
-    all, many = many, nil
-    host.restrict()
-  end
+-- Sets KEYS to the first `count` of `many`, and ARGV to the others.
+local function set_arguments(count)
+  local all = many
+  many = nil
+  host.restrict()
   local keys, arguments = {}, {}
   for position = 1, count do
     keys[position] = all[position]
@@ -147,8 +146,10 @@ local function end_finish(ok, ...)
 end
 
 local function run(script, count, ...)
-  if count > 1 or many then
-    set_arguments(count, ...)
+  if many then
+    set_arguments(count)
+  elseif count > 1 then
+    globals.KEYS, globals.ARGV = {unpack({...}, 1, count)}, {select(count + 1, ...)}
   elseif count == 1 then
     globals.KEYS, globals.ARGV = {(...)}, {select(2, ...)}
   else

@@ -1,0 +1,69 @@
+"""cjson.decode through msgspec, for the documents on which it agrees with `lua/json_decode.lua`.
+
+It declines all others, so the Lua decoder words every error and reads what is not standard JSON.
+Both insert members in the order of the document, so their tables also iterate in the same order.
+"""
+
+import re
+from typing import Any, Final
+
+from respkv.scripts.lua_values import EXACT_MAX
+
+DEPTH_MAX: Final = 32  # compiled code and lupa recurse on the C stack
+TABLES_MAX: Final = 1_000  # bounds msgspec's recursion
+_find_negative_zero: Final = re.compile(rb"-0(?![\w.])").search  # msgspec reads it as the integer 0
+
+
+class NativeDecoder:
+    """Decodes JSON objects and arrays to tables of one Lua state, whose cjson.null is `null`."""
+
+    def __init__(self, runtime: Any, null: Any) -> None:
+        self._table_from = runtime.table_from
+        self._null = null
+        self._decode: Any = None
+        self._has_zero = False
+
+    def decode(self, document: bytes, depth_max: int) -> Any:
+        """Return a short document's table, or None to decline it."""
+        # The result does not show the document's depth: a duplicate key can replace a deep value.
+        most = min(depth_max, TABLES_MAX)
+        if len(document) > 2 * most and document.count(b"[") + document.count(b"{") > most:
+            return None
+        try:
+            if self._decode is None:
+                from msgspec.json import Decoder  # only users of cjson pay for the import
+
+                self._decode = Decoder().decode
+            self._has_zero = False
+            value = self._converted(self._decode(document), 0)
+            if not isinstance(value, (dict, list)):
+                return None
+            if self._has_zero and _find_negative_zero(document):
+                return None
+            return self._table_from(value, recursive=True)
+        except Exception:  # a host function never raises
+            return None
+
+    def _converted(self, value: object, depth: int) -> object:
+        """Return a value with bytes for its strings, and with cjson.null for None.
+
+        Raises:
+            OverflowError: it is too deep, or has an integer that a Lua number would round.
+        """
+        if isinstance(value, str):
+            return value.encode()
+        if isinstance(value, bool):
+            return value
+        if isinstance(value, int):
+            if value == 0:
+                self._has_zero = True
+            elif not -EXACT_MAX <= value <= EXACT_MAX:
+                raise OverflowError
+        elif depth > DEPTH_MAX:
+            raise OverflowError
+        elif isinstance(value, dict):
+            members: dict[str, object] = value
+            return {key.encode(): self._converted(item, depth + 1) for key, item in members.items()}
+        elif isinstance(value, list):
+            return [self._converted(item, depth + 1) for item in value]
+        return self._null if value is None else value
