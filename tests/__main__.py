@@ -46,6 +46,7 @@ GROUPS = {
     "Fuzzers": {
         "fuzz-commands": "tests.fuzz.commands_search",
         "fuzz-scripts": "tests.fuzz.scripts_search",
+        "fuzz-json": "tests.fuzz.json_decoders",
         "fuzz-config": "tests.fuzz.config_search",
         "fuzz-parser": "tests.wire.fuzz",
         "fuzz-import": "tests.migration.fuzz",

@@ -25,7 +25,7 @@ READING = {
     "hash": "HGET k 1; HMGET k 1 2; HGETALL k; HKEYS k; HVALS k; HLEN k; HINCRBY k 1 1",
     "set": "SISMEMBER k 1; SMISMEMBER k 1 2; SMEMBERS k; SCARD k",
     "zset": "ZSCORE k 1; ZMSCORE k 1 2; ZCARD k; ZINCRBY k 1 1; ZREMRANGEBYSCORE k 0 0",
-    "list": "LLEN k; LRANGE k 0 -1; LMOVE k k LEFT RIGHT; RPOP k",
+    "list": "LLEN k; LRANGE k 0 -1; LMOVE k k LEFT RIGHT; LREM k 0 absent; RPOP k",
 }
 GENERIC = (
     "EXPIRE k 100; TTL k; PERSIST k; EXISTS k; TYPE k; TOUCH k; OBJECT ENCODING k; DUMP k; GET k;"
@@ -94,7 +94,7 @@ LINES = {
     "zset": "ZADD K *; ZADD K N I; ZADD K GT CH N I N I; ZINCRBY K N I; ZREM K I; ZMSCORE K I I;"
     "ZREMRANGEBYSCORE K B B; ZRANDMEMBER K 3; ZRANGE K 0 -1 WITHSCORES; ZUNIONSTORE K 2 K K",
     "list": "LPUSH K +; RPUSH K +; LPUSH K I; RPUSHX K I; LPOP K; RPOP K; RPOP K 9; LRANGE K N N;"
-    "LMOVE K K LEFT RIGHT; RPOPLPUSH K K; LTRIM K 1 -2",
+    "LMOVE K K LEFT RIGHT; RPOPLPUSH K K; LTRIM K 1 -2; LREM K N I",
 }
 NUMBERS = [b"%d" % number for number in range(-3, 4)] + [b"-0"]
 ITEMS = [b"", b"\0", b"\xff" * 63, *NUMBERS, *[b"item:%d" % number for number in range(40)]]

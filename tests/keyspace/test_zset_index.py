@@ -77,10 +77,11 @@ def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
         assert order.pop(rank) == entries.pop(rank)
         for width in (1, 10, 5_000):
             start = rng.randrange(len(entries) - width)
-            assert order.remove_slice(start, start + width) == entries[start : start + width]
+            members = [member for _, member in entries[start : start + width]]
+            assert order.remove_slice(start, start + width) == members
             del entries[start : start + width]
         check(order, entries, rng)
-    assert order.remove_slice(0, len(entries)) == list(entries)
+    assert order.remove_slice(0, len(entries)) == [member for _, member in entries]
     assert len(order) == 0
     assert order.slice(0, 10) == []
     assert order.rank_of_score(1.0, past=True) == order.rank_of_member(1.0, b"m", past=True) == 0
