@@ -27,7 +27,7 @@ class NativeDecoder:
         """Return a short document's table, or None to decline it."""
         # The result does not show the document's depth: a duplicate key can replace a deep value.
         most = min(depth_max, TABLES_MAX)
-        if len(document) > 2 * most and document.count(b"[") + document.count(b"{") > most:
+        if len(document) > 2 * most and _count_brackets(document) > most:
             return None
         try:
             if self._decode is None:
@@ -67,3 +67,8 @@ class NativeDecoder:
         elif isinstance(value, list):
             return [self._converted(item, depth + 1) for item in value]
         return self._null if value is None else value
+
+
+def _count_brackets(document: bytes) -> int:
+    """Count the opening brackets; `replace` skips long strings far faster than `count`."""
+    return len(document) - len(document.replace(b"[", b"").replace(b"{", b""))

@@ -14,7 +14,7 @@ local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Red
 local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
 local PIECE = 32768 -- bytes of a string that are escaped at once
 local CACHED_BELOW = 10000 -- the texts of smaller positive integers are kept once they are used
-local NATIVE_MIN = 32 -- bytes of a document; a shorter one is decoded faster than Python is called
+local NATIVE_MIN = 64 -- bytes of a document; a shorter one is decoded faster than Python is called
 local NATIVE_MAX = 32768 -- the native decoder reaches no checkpoint, and its tables must fit in the memory headroom
 local FULL_KIB = guard.memory_max / 1024
 
