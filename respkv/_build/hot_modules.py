@@ -45,7 +45,7 @@ OTHERS = {
     "commands/streams/": ("append", "ids", "lookup"),
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
-        *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
+        *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat", "pair_rounds"),
         *("progress", "raft", "read_rounds", "ready"),
     ),
     "keyspace/": ("blocked", "halves", "iteration", "packing", "slots"),

@@ -13,7 +13,7 @@ The list has a row (partition, term, last index) for each partition that the sen
 which the receiver is quiescent: it has every entry, and knows that all are committed. Both nodes
 recompute their list from Raft's state each time. So a partition whose leader is gone appears in no
 list, and its followers time out. Messages may be delayed, duplicated or lost: a BEAT asserts no
-more than the heartbeats it replaces. Only ordinary heartbeats acknowledge read rounds.
+more than the heartbeats it replaces. It acknowledges no read round; see `pair_rounds.py`.
 """
 
 import hashlib
@@ -28,17 +28,26 @@ BEAT: Final = 1
 ACK: Final = 2
 ASK: Final = 3
 LIST: Final = 4
+CONFIRM: Final = 5  # these two need `PAIR_ROUNDS_SEMANTICS`
+CONFIRMED: Final = 6
 
-PAIR_KIND_NAMES: Final = {BEAT: "beat", ACK: "ack", ASK: "ask", LIST: "list"}
+PAIR_KIND_NAMES: Final = {
+    BEAT: "beat",
+    ACK: "ack",
+    ASK: "ask",
+    LIST: "list",
+    CONFIRM: "confirm",
+    CONFIRMED: "confirmed",
+}
 BEATS_REMEMBERED: Final = 16  # including LIST messages; acknowledgements of older ones are ignored
 
-QuiescentRow = tuple[int, int, int]  # partition, term, last index
+Row = tuple[int, int, int]  # partition, term, and the last index or the read round
 
 
 class PairMessage:
     """A node-to-node heartbeat message that covers all partitions the two nodes share."""
 
-    __slots__ = ("acked", "digest", "kind", "number", "quiescent", "recipient", "sender")
+    __slots__ = ("acked", "digest", "kind", "number", "recipient", "rows", "sender")
 
     def __init__(
         self,
@@ -48,7 +57,7 @@ class PairMessage:
         number: int,
         digest: int = 0,
         acked: int = 0,
-        quiescent: Sequence[QuiescentRow] = (),
+        rows: Sequence[Row] = (),
     ) -> None:
         self.kind = kind
         self.sender = sender
@@ -57,16 +66,16 @@ class PairMessage:
         self.digest = digest
         # The peer's last BEAT whose digest matched here; 0: none since the last beat
         self.acked = acked
-        self.quiescent = quiescent
+        self.rows = rows
 
     def __repr__(self) -> str:
         return (
             f"{PAIR_KIND_NAMES[self.kind]} {self.number} {self.sender}→{self.recipient} "
-            f"{self.digest:x} acked {self.acked} {list(self.quiescent)}"
+            f"{self.digest:x} acked {self.acked} {list(self.rows)}"
         )
 
 
-def digest_of(rows: list[QuiescentRow]) -> int:
+def digest_of(rows: list[Row]) -> int:
     """Return a 64-bit digest of the list."""
     numbers = [number for row in rows for number in row]
     packed = struct.pack(f"<{len(numbers)}Q", *numbers)
@@ -84,24 +93,25 @@ class PairHeartbeats:
     def __init__(self, node_id: int, step_replica: Callable[[int, Message], None]) -> None:
         self._node_id = node_id
         self._step_replica = step_replica
-        self._rafts: dict[int, Raft] = {}  # by partition, in ascending order
+        self.rafts: dict[int, Raft] = {}  # by partition, in ascending order
         self._number = 0
         # For each peer, the rows that each recent beat covered, by beat number.
-        self._sent: dict[int, dict[int, list[QuiescentRow]]] = {}
+        self._sent: dict[int, dict[int, list[Row]]] = {}
         self._agreed: dict[int, int] = {}  # by peer, the number to acknowledge next
         # Digest cache, as most beats repeat the last list: key `peer` for sent, `-peer` for
         # received.
-        self._digests: dict[int, tuple[list[QuiescentRow], int]] = {}
+        self._digests: dict[int, tuple[list[Row], int]] = {}
 
     def add(self, partition: int, raft: Raft) -> None:
         """Add a partition; it sends no heartbeats of its own to quiescent followers from now on."""
         raft.paired = True
-        self._rafts[partition] = raft
-        self._rafts = dict(sorted(self._rafts.items()))
+        self.rafts[partition] = raft
+        for each in sorted(self.rafts):
+            self.rafts[each] = self.rafts.pop(each)
 
     def remove(self, partition: int) -> None:
         """Remove a partition whose replica has left this node."""
-        del self._rafts[partition]
+        del self.rafts[partition]
 
     def forget(self, peer: int) -> None:
         """Discard the state for a node that has left the cluster."""
@@ -117,8 +127,8 @@ class PairHeartbeats:
         quiescent yet.
         """
         self._number += 1
-        led: dict[int, list[QuiescentRow]] = {}
-        for partition, raft in self._rafts.items():
+        led: dict[int, list[Row]] = {}
+        for partition, raft in self.rafts.items():
             for peer in raft.voters:
                 if peer not in led and peer != self._node_id:
                     led[peer] = []
@@ -138,48 +148,48 @@ class PairHeartbeats:
             if self._digest(-sender, agreeing) != message.digest:
                 return PairMessage(ASK, self._node_id, sender, message.number)
             for partition, _, _ in agreeing:
-                self._rafts[partition].note_leader_alive()
+                self.rafts[partition].note_leader_alive()
             self._agreed[sender] = message.number
             return None
         if kind == ASK:
             self._number += 1
             rows = self._led(sender)
             self._remember(sender, rows)
-            return PairMessage(LIST, self._node_id, sender, self._number, quiescent=rows)
+            return PairMessage(LIST, self._node_id, sender, self._number, rows=rows)
         if kind == LIST:
             return self._handle_list(message)
-        self._handle_ack(sender, message.number, message.quiescent)
+        self._handle_ack(sender, message.number, message.rows)
         return None
 
-    def _beat(self, peer: int, rows: list[QuiescentRow]) -> PairMessage:
+    def _beat(self, peer: int, rows: list[Row]) -> PairMessage:
         self._remember(peer, rows)
         acked = self._agreed.pop(peer, 0)
         return PairMessage(BEAT, self._node_id, peer, self._number, self._digest(peer, rows), acked)
 
-    def _digest(self, key: int, rows: list[QuiescentRow]) -> int:
+    def _digest(self, key: int, rows: list[Row]) -> int:
         last = self._digests.get(key)
         if last is None or last[0] != rows:
             last = self._digests[key] = (rows, digest_of(rows))
         return last[1]
 
-    def _remember(self, peer: int, rows: list[QuiescentRow]) -> None:
+    def _remember(self, peer: int, rows: list[Row]) -> None:
         sent = self._sent.setdefault(peer, {})
         sent[self._number] = rows
         while len(sent) > BEATS_REMEMBERED:
             del sent[next(iter(sent))]
 
-    def _led(self, peer: int) -> list[QuiescentRow]:
+    def _led(self, peer: int) -> list[Row]:
         return [
             (partition, raft.term, raft.commit_index)
-            for partition, raft in self._rafts.items()
+            for partition, raft in self.rafts.items()
             if raft.role == LEADER and peer in raft.quiescent_peers()
         ]
 
-    def _followed(self, leader: int) -> list[QuiescentRow]:
+    def _followed(self, leader: int) -> list[Row]:
         """Return the rows that this node expects from `leader`."""
         return [
             (partition, raft.term, raft.commit_index)
-            for partition, raft in self._rafts.items()
+            for partition, raft in self.rafts.items()
             if raft.leader_id == leader
             and raft.role == FOLLOWER
             and raft.commit_index == raft.log.last_index
@@ -187,9 +197,9 @@ class PairHeartbeats:
 
     def _handle_list(self, message: PairMessage) -> PairMessage:
         agreeing = self._followed(message.sender)
-        others = [row for row in message.quiescent if row not in agreeing]
-        for partition, term, index in message.quiescent:
-            raft = self._rafts.get(partition)
+        others = [row for row in message.rows if row not in agreeing]
+        for partition, term, index in message.rows:
+            raft = self.rafts.get(partition)
             if raft is None:
                 continue
             if (partition, term, index) in agreeing:
@@ -198,11 +208,11 @@ class PairHeartbeats:
             self._step_replica(
                 partition, Message(HEARTBEAT, message.sender, self._node_id, term, commit=index)
             )
-        return PairMessage(ACK, self._node_id, message.sender, message.number, quiescent=others)
+        return PairMessage(ACK, self._node_id, message.sender, message.number, rows=others)
 
-    def _handle_ack(self, peer: int, number: int, others: Sequence[QuiescentRow]) -> None:
+    def _handle_ack(self, peer: int, number: int, others: Sequence[Row]) -> None:
         for row in self._sent.get(peer, {}).get(number, []):
             if row not in others:
                 partition, term, _ = row
-                if partition in self._rafts:
-                    self._rafts[partition].note_follower_alive(peer, term)
+                if partition in self.rafts:
+                    self.rafts[partition].note_follower_alive(peer, term)

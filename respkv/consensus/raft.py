@@ -379,11 +379,12 @@ class Raft:
         self._follower_reads[number] = (message.sender, message.context)
         self._send_heartbeats()
 
-    def read_index(self, now_ms: int = 0) -> int:
+    def read_index(self, now_ms: int = 0, is_coalesced: bool = False) -> int:
         """Start a ReadIndex round and return its number; `Ready.reads` reports its confirmation.
 
         The caller applies up to the index given there, then reads locally (thesis, section 6.4).
         Once a quorum has acknowledged the round, `ReadRounds.lease_from_ms` becomes `now_ms`.
+        With `is_coalesced`, the caller has `PairRounds` send the round, and passes no `now_ms`.
 
         Raises:
             NotLeader: this member is not the leader.
@@ -394,7 +395,8 @@ class Raft:
         if self.term_at(self.commit_index) != self.term:
             raise NotReady
         number = self.read_rounds.begin(self.commit_index, now_ms)
-        self._send_heartbeats()
+        if not is_coalesced:
+            self._send_heartbeats()
         self._confirm_rounds()
         return number
 
@@ -1100,6 +1102,19 @@ class Raft:
         progress.halted_before = message.hint_index
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
+
+    def acknowledge_round(self, peer: int, number: int) -> None:
+        """Count a follower's acknowledgement of a coalesced round of the current term."""
+        progress = self._followers.progress.get(peer)
+        if progress is not None and number > progress.round_acknowledged:
+            progress.mark_active()
+            progress.round_acknowledged = number
+            self._confirm_rounds()
+
+    def acknowledging(self, number: int) -> list[int]:
+        """Return the followers that have acknowledged a read round."""
+        progresses = self._followers.progress.items()
+        return [peer for peer, each in progresses if each.round_acknowledged >= number]
 
     def _confirm_rounds(self) -> None:
         """Release the reads of all rounds that a quorum has acknowledged."""

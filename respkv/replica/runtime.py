@@ -84,6 +84,10 @@ class Peers:
         """Send to `message.recipient`; the message may be lost, duplicated or delayed."""
         raise NotImplementedError
 
+    def send_read_round(self) -> None:
+        """Send the latest read round, together with those of the node's other partitions."""
+        raise NotImplementedError
+
     def leader_changed(self, leader_id: int, term: int) -> None:
         """Report the partition's current leader (0: unknown) and term."""
         raise NotImplementedError

@@ -17,7 +17,7 @@ from respkv.consensus.pair_heartbeat import (
     BEAT,
     LIST,
     PairMessage,
-    QuiescentRow,
+    Row,
     digest_of,
 )
 from respkv.consensus.progress import STALLED_AFTER_TICKS
@@ -204,9 +204,9 @@ def test_a_list_from_a_stale_leader_makes_it_step_down() -> None:
 
 def test_a_partition_without_a_local_replica_is_not_acknowledged() -> None:
     nodes = led()
-    answer = nodes.pairs[2].step(PairMessage(LIST, 1, 2, 7, quiescent=[(9, 1, 1)]))
+    answer = nodes.pairs[2].step(PairMessage(LIST, 1, 2, 7, rows=[(9, 1, 1)]))
     assert answer is not None
-    assert (answer.kind, answer.number, list(answer.quiescent)) == (ACK, 7, [(9, 1, 1)])
+    assert (answer.kind, answer.number, list(answer.rows)) == (ACK, 7, [(9, 1, 1)])
 
 
 def test_a_leader_that_its_followers_do_not_agree_with_steps_down() -> None:
@@ -217,8 +217,8 @@ def test_a_leader_that_its_followers_do_not_agree_with_steps_down() -> None:
         for beat in nodes.drop(BEAT):
             nodes.deliver(PairMessage(ASK, beat.recipient, 1, beat.number))
         for named in nodes.drop(LIST):
-            first = named.quiescent[:1]
-            nodes.deliver(PairMessage(ACK, named.recipient, 1, named.number, quiescent=first))
+            first = named.rows[:1]
+            nodes.deliver(PairMessage(ACK, named.recipient, 1, named.number, rows=first))
     assert nodes.leads(1) == [False, True, True]
 
 
@@ -281,7 +281,5 @@ rows = st.lists(st.tuples(st.integers(0, 63), st.integers(1, 9), st.integers(1, 
 
 
 @given(one=rows, other=rows)
-def test_two_lists_have_one_digest_when_they_are_the_same(
-    one: list[QuiescentRow], other: list[QuiescentRow]
-) -> None:
+def test_two_lists_have_one_digest_when_they_are_the_same(one: list[Row], other: list[Row]) -> None:
     assert (digest_of(one) == digest_of(other)) == (one == other)

@@ -2,7 +2,35 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
+_PAIR_ROUNDS = "tests/consensus/test_pair_rounds.py::"
+
 BUGS = [
+    PlantedBug(
+        "read round confirmed by a follower of another leader",
+        "consensus/pair_rounds.py",
+        [("raft.term == term and raft.role == FOLLOWER and raft.leader_id == sender", "True")],
+        test=_PAIR_ROUNDS
+        + "test_a_follower_confirms_only_the_partitions_in_which_it_still_follows",
+    ),
+    PlantedBug(
+        "read round confirmed in another term",
+        "consensus/pair_rounds.py",
+        [(" or raft.term != term", "")],
+        test=_PAIR_ROUNDS + "test_a_reply_to_an_earlier_process_confirms_nothing",
+    ),
+    PlantedBug(
+        "read round confirmed by the reply to an earlier one",
+        "consensus/pair_rounds.py",
+        [("(reply.sender, number)", "(reply.sender, raft.read_rounds.last)")],
+        test=_PAIR_ROUNDS + "test_a_late_reply_confirms_no_later_round",
+    ),
+    PlantedBug(
+        "read round confirmed for a follower's earlier process",
+        "node/multiraft/partitions.py",
+        [("self._starts << 40", "0")],
+        test="tests/cluster/routing/test_read_rounds.py::"
+        "test_a_restarted_follower_ignores_the_read_index_of_its_last_process",
+    ),
     PlantedBug(
         "follower read before the read index is applied",
         "replica/core/read_index_queue.py",

@@ -224,7 +224,7 @@ class ClusterCoordinator:
             )
         self.partitions.initial_databases = initial_cluster.databases
         self.partitions.on_sharded = self._enter_cluster_mode
-        self.node.runtime.send_messages = self.network.flush
+        self.node.runtime.send_messages = self.partitions.flush
         self._has_network = True
         self.version_gate = VersionGate(
             self.membership, view, self.members, self.network, self._semantics_raised

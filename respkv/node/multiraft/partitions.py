@@ -14,7 +14,8 @@ from respkv.commands.routing import slot_of_command
 from respkv.commands.table import resolve_logged
 from respkv.consensus.election_timer import TICK_MS
 from respkv.consensus.messages import HEARTBEAT, VOTE, Message
-from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
+from respkv.consensus.pair_heartbeat import ASK, CONFIRM, CONFIRMED, PairHeartbeats, PairMessage
+from respkv.consensus.pair_rounds import RESEND_SECONDS, PairRounds
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
@@ -74,6 +75,8 @@ class Partitions:
         self.metadata_leader = 0  # as far as this node knows
         self.snapshot_managers: dict[int, SnapshotManager] = {}
         self.pairs = PairHeartbeats(view.own_number, self._step_replica)
+        self.rounds = PairRounds(view.own_number, self.pairs.rafts, self._step_replica)
+        self._awaits_resend = False  # `_resend_rounds` is scheduled
         self.detector = FailureDetector(self._set_reachable, self._probe)
         self._senders: set[int] = set()  # the peers that have sent a message since the last tick
         self._earlier_senders: set[int] = set()  # likewise, in the interval before
@@ -127,6 +130,8 @@ class Partitions:
                 deleted.term, deleted.vote, deleted.last_term, deleted.last_index
             )
         self._adopt(replica)
+        # A late answer to a READ of an earlier process must not match a request of this one.
+        replica.raft.read_rounds.last = self._starts << 40
         replica.raft.offers_lease = config["read-consistency"] == "lease"
         self._update_semantics(replica)
         self.groups[partition] = replica
@@ -249,6 +254,7 @@ class Partitions:
                 self._announce(partition)
         self._pace.bytes_per_second = self._node.config["cluster-move-bytes-per-second"]
         self._pace.tick()
+        self.rounds.tick()
         for beat in self.pairs.beats():
             self._send_pair(beat)
         self.use_semantics()
@@ -400,6 +406,26 @@ class Partitions:
         self.network.send(partition, message)
         self._runtime.request_sending()
 
+    def flush(self) -> None:
+        """Send the turn's messages and read rounds."""
+        if self.rounds.unsent:
+            for request in self.rounds.requests():
+                self.network.send(0, request)
+            self._schedule_resend()
+        self.network.flush()
+
+    def _schedule_resend(self) -> None:
+        if not self._awaits_resend and self.rounds.may_resend():
+            self._awaits_resend = True
+            self._node.call_later(RESEND_SECONDS, self._resend_rounds)
+
+    def _resend_rounds(self) -> None:
+        self._awaits_resend = False
+        self.rounds.resend()
+        self._schedule_resend()
+        if self.rounds.unsent:
+            self._runtime.request_end_of_turn()
+
     def _announce(self, partition: int) -> None:
         """Announce this node's leadership to the nodes without a replica, by a bare heartbeat."""
         replica = self.groups[partition]
@@ -436,9 +462,7 @@ class Partitions:
                 self._early_votes[partition] = message
             return
         if isinstance(message, PairMessage):
-            answer = self.pairs.step(message)
-            if answer is not None:
-                self._send_pair(answer)
+            self._handle_pair(message)
             return
         if isinstance(message, RpcMessage):
             if message.kind in NODE_KINDS:
@@ -461,6 +485,17 @@ class Partitions:
             self.snapshot_managers[partition].handle_chunk(message)
         else:
             self.snapshot_managers[partition].handle_ack(message)
+
+    def _handle_pair(self, message: PairMessage) -> None:
+        if message.kind == CONFIRM:
+            self._send_pair(self.rounds.handle_request(message))
+        elif message.kind == CONFIRMED:
+            for partition in self.rounds.handle_reply(message):
+                self._runtime.log_writer.touch(self.groups[partition])
+        else:
+            answer = self.pairs.step(message)
+            if answer is not None:
+                self._send_pair(answer)
 
     def _handle_announcement(self, partition: int, heartbeat: Message) -> None:
         """Record the announced leader of a partition that has no local replica."""
@@ -545,6 +580,10 @@ class PartitionPeers(Peers):
     ) -> None:
         """Queue a message to a peer."""
         self._partitions.send(self._partition, message)
+
+    def send_read_round(self) -> None:
+        """Send the latest read round with this turn's messages."""
+        self._partitions.rounds.unsent.append(self._partition)
 
     def leader_changed(self, leader_id: int, term: int) -> None:
         """Redirect clients to this leader from now on."""

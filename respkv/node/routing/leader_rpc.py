@@ -219,6 +219,9 @@ class LeaderRpc:
         def answered(reply: Reply) -> None:
             payload = _payload(reply, replica.keyspace.split.partitions if request.payload else 0)
             self._answer(partition, request, LEADER_REPLY, payload, replica.applied_index)
+            if not request.payload:  # the follower reads once it knows that index to be committed
+                replica.raft.broadcast_commit()
+                replica.log_writer.touch(replica)
 
         def lost() -> None:
             self._answer(partition, request, OUTCOME_UNKNOWN)

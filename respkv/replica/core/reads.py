@@ -25,6 +25,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.expiry import Expirer
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Peers, Runtime
+from respkv.semantics import PAIR_ROUNDS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply
 
@@ -341,12 +342,16 @@ class ReadPath(ReplicaBase):
         if not self.read_queue.has_unassigned() and not self._renews_lease:
             return
         self._renews_lease = False
-        self._round_began_ms = self.runtime.monotonic_ms()
+        raft = self.raft
         try:
-            if self.leading_term or not self.forwards_writes:
-                number = self.raft.read_index(self._round_began_ms)
-            else:
-                number = self.raft.ask_read_index()
+            if self.forwards_writes and not self.leading_term:
+                number = raft.ask_read_index()
+            elif raft.paired and raft.semantics >= PAIR_ROUNDS_SEMANTICS and not raft.offers_lease:
+                number = raft.read_index(is_coalesced=True)
+                self.peers.send_read_round()
+            else:  # only a heartbeat asks for the lease promise
+                self._round_began_ms = self.runtime.monotonic_ms()
+                number = raft.read_index(self._round_began_ms)
         except NotReady:
             return  # the round starts once the term's first entry is committed
         except NotLeader:

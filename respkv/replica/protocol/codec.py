@@ -126,9 +126,9 @@ def _encode_pair(message: PairMessage) -> list[bytes]:
         message.number,
         message.digest,
         message.acked,
-        len(message.quiescent),
+        len(message.rows),
     )
-    return [head, *[_ROW.pack(*row) for row in message.quiescent]]
+    return [head, *[_ROW.pack(*row) for row in message.rows]]
 
 
 def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
