@@ -565,6 +565,7 @@ class Keyspace:
                 self._append_event(db, FLUSHED, b"")
             self._count_keys_of(db)
             self.databases[db] = Database(self.backing)
+            self.local.flushed_index = self.context.index
             self.local.lazy_free.add_database(database)
             if self._blocked_keys:
                 self.blocked.mark_database(db)

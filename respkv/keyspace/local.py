@@ -71,6 +71,7 @@ class LocalState:
     def __init__(self) -> None:
         self.stats: KeyStats = KeyStats()
         self.evicted_bytes: int = 0  # never reset: `MemoryGuard` follows its growth
+        self.flushed_index: int = 0  # of the last entry that emptied a database
         # The node's `eviction_tracker`, or one that OBJECT IDLETIME has started.
         self.accesses: AccessTracker | None = None
         # Collects the changes that entries make; None while they have no consumer.

@@ -1,5 +1,7 @@
 """Deployments that the backup tests share. Each test gets them empty."""
 
+import shutil
+
 import pytest
 
 from tests.backup.deployment import Deployment
@@ -12,12 +14,6 @@ def _emptied(*servers):
     deployment = Deployment(*servers)
     deployment.clear()
     return deployment
-
-
-@pytest.fixture(scope="package")
-def source_server(tmp_path_factory):
-    with ServerProcess(tmp_path_factory.mktemp("source") / "data") as server:
-        yield server
 
 
 @pytest.fixture(scope="package")
@@ -39,12 +35,13 @@ def replicated_nodes(tmp_path_factory):
 
 
 @pytest.fixture
-def source(source_server):
-    """A standalone server whose log holds nothing of other tests."""
-    deployment = _emptied(source_server)
-    deployment.call("RESPKV.BACKUP", "RELEASE")
-    deployment.call("SAVE")
-    return deployment
+def source(tmp_path_factory):
+    """A new standalone server. A shared one would truncate its log to free other tests' data."""
+    with ServerProcess(tmp_path_factory.mktemp("source") / "data") as server:
+        deployment = _emptied(server)
+        deployment.call("SAVE")
+        yield deployment
+    shutil.rmtree(server.directory)
 
 
 @pytest.fixture

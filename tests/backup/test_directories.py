@@ -235,6 +235,8 @@ def test_a_flushall_is_undone_from_the_log(source, target, tmp_path, commands):
 
 
 def test_a_flushall_can_be_undone_after_compaction_has_given_up_its_files(source, target, tmp_path):
+    source.run("SET earlier 1")
+    source.call("FLUSHALL")  # the next flush then drops a table that is only milliseconds old
     source.run(("SET", "old", bytes(1 << 20)))
     source.call("SAVE")
     source.call("FLUSHALL")

@@ -23,8 +23,7 @@ def large(source):
     source.run(("SET", "large", bytes(IN_PROCESS_BYTES + 1)))
     source.call("SAVE")
     source.call("CONFIG", "SET", "backup-keep-bytes", "150kb")
-    yield source
-    source.call("CONFIG", "SET", "backup-keep-bytes", "1gb")
+    return source
 
 
 @contextmanager

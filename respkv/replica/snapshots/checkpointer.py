@@ -36,6 +36,7 @@ class Checkpointer:
         # Reasons for a checkpoint, whatever the size of the log:
         self.is_wanted = False  # a follower waits for it
         self.frees_space = False
+        self.reclaim_index = -1  # at which the `Reclaimer` asked; a later flush cancels that
         self.must_rewrite = False  # the last one is damaged
         self._wants_digest = False
         self.rewritten_bytes = 0  # by the last one; see `KeyspaceCheckpoint.writing`
@@ -71,8 +72,9 @@ class Checkpointer:
 
     def is_due(self, is_log_long: bool) -> bool:
         """Return whether the node should call `save`."""
+        reclaims = self.reclaim_index >= self._replica.keyspace.local.flushed_index
         has_reason = self.is_wanted or (
-            (is_log_long or self.frees_space or self.must_rewrite or self._wants_digest)
+            (is_log_long or reclaims or self.frees_space or self.must_rewrite or self._wants_digest)
             and self._replica.runtime.monotonic_ms() >= self._held_until_ms
             and not self.job.is_running
         )
@@ -178,6 +180,7 @@ class Checkpointer:
         takes_digest = follows or is_cheap or (self._wants_digest and replica.leads)
         self._served, self._requests = self._requests, []
         self.is_wanted = self.frees_space = self._wants_digest = False
+        self.reclaim_index = -1
         self._is_rewriting, self.must_rewrite = self.must_rewrite, False
         if self._is_rewriting:
             rewrite_files(keyspace)

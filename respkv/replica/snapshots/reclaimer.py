@@ -37,7 +37,6 @@ class Reclaimer:
         self._checked_index = -1
         self._idle_checks = 0
         self._attempt = (0, 0, 0.0)  # of the last compaction: dead bytes, room and goal
-        self._checked_tables = replica.keyspace.tables()
         self._flushed_index = self._flushed_ms = 0  # when the last flush was noticed
 
     def tick(self) -> None:
@@ -50,6 +49,9 @@ class Reclaimer:
         self.compaction.wake()
         self._ticks += 1
         if self._ticks % CHECK_TICKS == 0 and not self._replica.lost_state:
+            is_idle = self._replica.applied_index == self._checked_index
+            self._checked_index = self._replica.applied_index
+            self._idle_checks = self._idle_checks + 1 if is_idle else 0
             self._compact()
             self._checkpointer.watch_size()
             self._request_checkpoint()
@@ -105,12 +107,11 @@ class Reclaimer:
     def _request_checkpoint(self) -> None:
         """Only a checkpoint releases retired files, or the snapshot that the state came from."""
         replica, saved, checkpointer = self._replica, self._saved, self._checkpointer
-        is_idle = replica.applied_index == self._checked_index
-        self._checked_index = replica.applied_index
-        self._idle_checks = self._idle_checks + 1 if is_idle else 0
+        if replica.applied_index != self._checked_index:
+            self._idle_checks = 0
         if self._keeps_flushed_data():
             return
-        if checkpointer.job.is_running or (checkpointer.keeps_snapshots and not is_idle):
+        if checkpointer.job.is_running or (checkpointer.keeps_snapshots and not self._idle_checks):
             return
         freed = replica.store.retired_bytes + detached_bytes(replica.keyspace)
         if (
@@ -118,7 +119,7 @@ class Reclaimer:
             or (freed and freed > self._checkpoint_cost())
             or (saved.base.index and not saved.has_checkpoint(saved.base))
         ):
-            checkpointer.frees_space = True
+            checkpointer.reclaim_index = replica.applied_index
 
     def _checkpoint_cost(self) -> int:
         """Return how many bytes an extra checkpoint must free."""
@@ -135,11 +136,9 @@ class Reclaimer:
     def _keeps_flushed_data(self) -> bool:
         """Return whether the last checkpoint precedes a recent flush, and its space is not needed."""
         replica, now_ms = self._replica, self._replica.runtime.monotonic_ms()
-        wal, records = replica.log_writer.wal, replica.store.records
-        tables, self._checked_tables = self._checked_tables, replica.keyspace.tables()
-        if any([at.is_dropped and at.live_bytes and at.records is records for at in tables]):
-            self._flushed_index, self._flushed_ms = replica.applied_index, now_ms
-        volume = replica.store.volume
+        if replica.keyspace.local.flushed_index != self._flushed_index:
+            self._flushed_index, self._flushed_ms = replica.keyspace.local.flushed_index, now_ms
+        wal, volume = replica.log_writer.wal, replica.store.volume
         return (
             self._saved.base.index < self._flushed_index
             and now_ms - self._flushed_ms < FLUSH_UNDO_MS
