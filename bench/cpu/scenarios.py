@@ -83,7 +83,7 @@ def _bursts(
     """Return the costs by build and number of clients. All builds receive the same units."""
     costs = defaultdict(list)
     with contextlib.ExitStack() as stack:
-        steps = traffic.warm_up()
+        steps = traffic.warm_up(bench.bursts)
         for deployment in deployments:
             stack.enter_context(deployment.serving(traffic))
             deployment.send(steps)

@@ -37,16 +37,15 @@ class Traffic:
     """An endless workload. Every server must receive all of its steps, in order."""
 
     burst_units = 240
-    warm_up_units = 10_000
 
     def __init__(self, server_setup: Unit, client_setup: Unit, server_cleanup: Unit) -> None:
         self.server_setup = server_setup
         self.client_setup = client_setup
         self.server_cleanup = server_cleanup
 
-    def warm_up(self) -> list[Step]:
-        """Return the steps that precede the first burst."""
-        return self.steps(WARM_UP_CLIENTS, self.warm_up_units)
+    def warm_up(self, bursts: int) -> list[Step]:
+        """Return the steps that precede a run of `bursts` bursts."""
+        return self.steps(WARM_UP_CLIENTS, bursts * self.burst_units)
 
     def steps(self, clients: int, units: int) -> list[Step]:
         """Return the next steps: at least two, with about `units` units in total."""
@@ -81,7 +80,7 @@ class Recorded(Traffic):
         self._requests = [encoded(0, 0, unit) for unit in recording.units]
         self._cycles = [itertools.cycle(self._copy(client)) for client in range(clients)]
 
-    def warm_up(self) -> list[Step]:
+    def warm_up(self, bursts: int) -> list[Step]:
         """Spread the clients over the recording, so that all bursts have a similar mix."""
         clients, length = len(self._cycles), len(self._requests)
         return [

@@ -36,7 +36,6 @@ def test_turns_of_similar_size_give_no_fixed_cost() -> None:
 def test_a_build_and_its_control_are_reported(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Traffic, "warm_up_units", 40)
     monkeypatch.setattr(Traffic, "burst_units", 20)
     bench.workloads, bench.clients = ["rate limiter"], [1]
     cores = os.sched_getaffinity(0)
