@@ -73,7 +73,7 @@ OTHERS = {
     "node/routing/": ("fan_out",),
     "node/runtime/": ("fsync", "fsync_process", "no_peers"),
     "node/stats/": ("counters",),
-    "replica/": ("admission", "cluster_time", "log_writer", "node_storage", "principal", "replica", "runtime"),
+    "replica/": ("admission", "cluster_time", "log_writer", "maxmemory", "node_storage", "principal", "replica", "runtime"),
     "replica/apply/": ("effects_log", "poison_entries", "speculative_run"),
     "replica/core/": ("blocking", "expiry", "forwarding", "log_clock", "read_index_queue"),
     "replica/protocol/": ("codec", "forward"),

@@ -3,6 +3,9 @@
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
+from librt.vecs import extend, vec
+from mypy_extensions import i64
+
 from respkv.keyspace.positions.requests import unwrapped
 
 STEPS: Final = 32  # histogram buckets per power of two
@@ -25,11 +28,18 @@ class CommandTimes:
     def __init__(self) -> None:
         self.calls: int = 0
         self.seconds: float = 0.0
-        self.by_bucket: list[Counter] = []  # calls per histogram bucket, indexed by `bucket_of`
+        self.by_bucket = vec[i64]()  # calls per histogram bucket, indexed by `bucket_of`
 
     def durations(self) -> dict[int, int]:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
-        return {bucket: calls.value for bucket, calls in enumerate(self.by_bucket) if calls.value}
+        return {bucket: calls for bucket, calls in enumerate(list(self.by_bucket)) if calls}
+
+    def count_duration(self, nanoseconds: int, calls: int) -> None:
+        """Add calls to the histogram."""
+        bucket = bucket_of(nanoseconds)
+        if bucket >= len(self.by_bucket):
+            self.by_bucket = extend(self.by_bucket, [0] * (bucket + 1 - len(self.by_bucket)))
+        self.by_bucket[bucket] += calls
 
 
 def bucket_of(nanoseconds: int) -> int:
@@ -145,11 +155,7 @@ class CommandStats:
         spent.seconds += total_seconds
         seconds = total_seconds / calls
         if self.counts_durations:
-            bucket = bucket_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
-            by_bucket = spent.by_bucket
-            while len(by_bucket) <= bucket:
-                by_bucket.append(Counter())
-            by_bucket[bucket].value += calls
+            spent.count_duration(int(seconds * 1e9) if seconds < 1.0 else SECOND, calls)
         return seconds >= self.slow_seconds
 
     def record_wait(self, kind: str, calls: int, since: float) -> None:
@@ -159,10 +165,7 @@ class CommandStats:
         seconds = self.clock() - since
         waits.seconds += calls * seconds
         if self.counts_durations and seconds >= 0.0:
-            bucket = bucket_of(int(seconds * 1e9))  # no upper limit: a failover takes seconds
-            while len(waits.by_bucket) <= bucket:
-                waits.by_bucket.append(Counter())
-            waits.by_bucket[bucket].value += calls
+            waits.count_duration(int(seconds * 1e9), calls)  # no limit: a failover takes seconds
 
     def name_of(self, handler: Any, argv: list[bytes]) -> str:
         """Return the name of the command that a handler runs."""

@@ -6,13 +6,13 @@ the terms of a short key faster than it can call zlib, and needs them only once 
 """
 
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from zlib import crc32
 
-from respkv.buffers import COMPILED
+from librt.vecs import vec
+from mypy_extensions import i64, u64
 
-if TYPE_CHECKING:
-    from mypy_extensions import i64
+from respkv.buffers import COMPILED
 
 COUNTERS: Final = 4_096  # WATCH buckets: a collision costs a spurious nil, never a lost update
 COUNTER_MASK: Final = COUNTERS - 1
@@ -20,7 +20,7 @@ SHORT_MAX: Final = 48  # bytes of a key
 
 
 def count_keys(
-    counters: list[int], keys: list[bytes], dbs: tuple[int, ...], sums_terms: bool = COMPILED
+    counters: vec[u64], keys: list[bytes], dbs: tuple[int, ...], sums_terms: bool = COMPILED
 ) -> None:
     """Bump the counter of each key in each of the databases."""
     if sums_terms:
@@ -32,7 +32,7 @@ def count_keys(
 
 
 def _count_short_keys(
-    counters: list[int], keys: list[bytes], of_zeros: list[list[int]]
+    counters: vec[u64], keys: list[bytes], of_zeros: list[list[int]]
 ) -> list[bytes]:
     """Bump the counters of the short keys, and return the others."""
     low, high = _terms()

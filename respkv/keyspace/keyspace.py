@@ -8,6 +8,9 @@ from functools import partial
 from typing import Any, Final
 from zlib import crc32
 
+from librt.vecs import vec
+from mypy_extensions import u64
+
 from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.errors import LogTimeBehind
 from respkv.keyspace import packing
@@ -91,7 +94,7 @@ class Keyspace:
         self.databases: list[Database] = [Database(self.backing) for _ in range(databases)]
         self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
-        self.counters: list[int] = [0] * COUNTERS
+        self.counters: vec[u64] = vec[u64]([0] * COUNTERS)
         self.blocked: BlockedCalls = BlockedCalls()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
@@ -771,8 +774,7 @@ class Keyspace:
         if key != self._changed_key:
             self._changed_key = key
             self._changed_counter = _crc32(key, self._counter_seed) & COUNTER_MASK
-        number = self._changed_counter
-        self.counters[number] = self.counters[number] + 1
+        self.counters[self._changed_counter] += 1
         if self.touched is not None:
             self.touched.add(key)
         if self.watches_writes and not self.is_feed(key):
@@ -782,7 +784,7 @@ class Keyspace:
         """Bump the counters of all keys of these databases, under each of the database numbers."""
         count = sum([self.databases[db].size() for db in dbs])
         if self.context.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
-            self.counters = [counter + 1 for counter in self.counters]
+            self.counters = vec[u64]([counter + 1 for counter in self.counters])
             return
         for db in dbs:
             keys = self.databases[db].copy_keys()

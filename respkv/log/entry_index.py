@@ -1,9 +1,11 @@
 """Index of a partition's entries in the WAL segments, so that they need not stay in memory."""
 
-from array import array
 from bisect import bisect_right
 from collections.abc import Iterator
 from typing import Final
+
+from librt.vecs import append, vec
+from mypy_extensions import u32
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
@@ -22,7 +24,7 @@ class EntryIndex:
         self.partition = partition
         self.base_index = base_index
         self.last_index = base_index
-        self._offsets = array("I")  # of each entry's batch in its segment
+        self._offsets = vec[u32]()  # of each entry's batch in its segment
         self._segments: list[SegmentFile] = []
         self._first_indexes: list[int] = []  # the first entry index in each of `_segments`
 
@@ -42,7 +44,7 @@ class EntryIndex:
         """
         if index != self.last_index + 1:
             if self.base_index < index <= self.last_index:
-                del self._offsets[index - self.base_index - 1 :]
+                self._offsets = self._offsets[: index - self.base_index - 1]
                 segments_left = bisect_right(self._first_indexes, index - 1)
                 del self._segments[segments_left:]
                 del self._first_indexes[segments_left:]
@@ -51,13 +53,13 @@ class EntryIndex:
         if not self._segments or self._segments[-1] is not segment:
             self._segments.append(segment)
             self._first_indexes.append(index)
-        self._offsets.append(offset)
+        self._offsets = append(self._offsets, offset)
         self.last_index = index
 
     def restart(self, base_index: int) -> None:
         """Discard all entries, and continue after `base_index`."""
         self.base_index = self.last_index = base_index
-        self._offsets = array("I")
+        self._offsets = vec[u32]()
         self._segments = []
         self._first_indexes = []
 

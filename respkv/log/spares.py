@@ -10,7 +10,8 @@ from typing import Final
 from respkv.log.files import File, FileSystem, join
 
 SPARES_TARGET: Final = 2
-ZERO_BYTES_PER_STEP: Final = 1 << 20
+# Linux caches a write as one folio, and each later write into it visits all of its blocks.
+ZERO_BYTES_PER_STEP: Final = 256 << 10
 _PREFIX: Final = "spare-"
 _UNFINISHED: Final = "spare.new"
 DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)

@@ -15,13 +15,15 @@ class SocketWriter:
     The transport would write only after the turn, and so after the WAL sync, and costs more CPU.
     """
 
-    def __init__(self, transport: Any) -> None:
+    def __init__(self, transport: Any, is_only_writer: bool = False) -> None:
         self._tls: TlsTransport | None = None
         if isinstance(transport, TlsTransport):
             self._tls, transport = transport, transport.socket_transport
         self._transport = transport
         self._is_closing = transport.is_closing
         self._waiting_bytes = transport.get_write_buffer_size
+        self._is_only_writer = is_only_writer and self._tls is None
+        self._is_drained = False  # the transport is known to have buffered nothing
         connected = transport.get_extra_info("socket") if system.sockets_are_files else None
         self._fd: int = -1 if connected is None else connected.fileno()
 
@@ -32,11 +34,12 @@ class SocketWriter:
         if self._tls is not None:
             data = self._tls.encrypt(data)
         sent = 0
-        if self._fd >= 0 and not self._waiting_bytes():
+        if self._fd >= 0 and (self._is_drained or not self._waiting_bytes()):
             try:
                 sent = _write(self._fd, data)
             except OSError:  # the transport detects and reports a broken connection
                 sent = 0
+        self._is_drained = self._is_only_writer and 0 < sent == len(data)
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)
         return len(data)

@@ -265,6 +265,12 @@ class Host(Runtime):
             self._ready_clients.append(client)
             self.request_sending()
 
+    def begin_input(self, client: Client) -> None:
+        """Do nothing: a simulated turn always ends in an event of its own."""
+
+    def end_input(self) -> None:
+        """Do nothing, like `begin_input`."""
+
     def input_answered(self, client: Client) -> None:
         """Send the replies immediately, since only one client is read at a time."""
         client.send_replies()

@@ -1,12 +1,12 @@
 """A sparse array of 32-bit numbers, which takes no Python object for each, and tracks its changes."""
 
 from array import array
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
+
+from librt.vecs import vec
+from mypy_extensions import i64, u32
 
 from respkv.buffers import COMPILED
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 PAGE_BITS: Final = 10
 PAGE_WORDS: Final = 1 << PAGE_BITS
@@ -41,20 +41,18 @@ class Delta:
 class WordArray:
     """Words by index. Checkpoints save pages of 4 KiB, and memory is allocated in blocks of 64 pages.
 
-    With an object for each page, a random access would miss the CPU's cache twice. The interpreter is
-    fastest with blocks of type `array`. Compiled code would create an int object for each access to
-    those, but reads and writes a `bytearray` directly.
+    With an object for each page, a random access would miss the CPU's cache twice.
     """
 
     def __init__(self) -> None:
         self.number = 0  # identifies it in checkpoints; 0: it was in none
-        self._blocks: list[Any] = []  # each may lack its last pages, or all
+        self._blocks: list[vec[u32]] = []  # each may lack its last pages, or all
         self._states = bytearray()
         self._journal = array("Q")
         self._kept_pages = PAGES_MAX  # the fewest pages since the last checkpoint
         self._shared: dict[int, bytes | None] = {}  # the pages of the last delta
 
-    def get(self, index: "i64") -> "i64":
+    def get(self, index: i64) -> i64:
         """Return a word; 0 if it was never set."""
         if not COMPILED:
             try:
@@ -62,27 +60,23 @@ class WordArray:
             except IndexError:
                 return 0
             return word
-        if index >> BLOCK_BITS >= len(self._blocks):
+        number: int = index >> BLOCK_BITS
+        if number >= len(self._blocks):
             return 0
-        block: bytearray = self._blocks[index >> BLOCK_BITS]
-        at = (index & BLOCK_MASK) << 2
-        return _word_at(block, at) if at < len(block) else 0
+        block = self._blocks[number]
+        if index & BLOCK_MASK >= len(block):
+            return 0
+        return i64(block[index & BLOCK_MASK])
 
-    def touch(self, indexes: list[int]) -> "i64":
+    def touch(self, indexes: list[int]) -> i64:
         """Bring some words into the CPU's cache. This loop is so short that its misses overlap."""
         total: i64 = 0  # returned, or the compiler would drop the reads
         if COMPILED:
-            blocks = self._blocks
-            for each in indexes:
-                index: i64 = each
-                if index >> BLOCK_BITS < len(blocks):
-                    block: bytearray = blocks[index >> BLOCK_BITS]
-                    at: int = (index & BLOCK_MASK) << 2
-                    if at < len(block):
-                        total += block[at]
+            for index in indexes:
+                total += self.get(index)
         return total
 
-    def set(self, index: "i64", word: "i64") -> None:
+    def set(self, index: i64, word: i64) -> None:
         """Replace a word."""
         number: int = index >> PAGE_BITS
         if number < len(self._states):
@@ -94,24 +88,18 @@ class WordArray:
                 self._journal.append(int(index) << WORD_BITS | int(word))
         self.set_unsaved(index, word)
 
-    def set_unsaved(self, index: "i64", word: "i64") -> None:
+    def set_unsaved(self, index: i64, word: i64) -> None:
         """Replace a word whose value in checkpoints does not matter."""
         if not COMPILED:
             try:
-                self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK] = word
+                self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK] = int(word)
             except IndexError:
-                self._allocate(index >> PAGE_BITS)[index & BLOCK_MASK] = word
+                self._allocate(index >> PAGE_BITS)[index & BLOCK_MASK] = int(word)
             return
-        if index >> BLOCK_BITS >= len(self._blocks):
+        number: int = index >> BLOCK_BITS
+        if number >= len(self._blocks) or index & BLOCK_MASK >= len(self._blocks[number]):
             self._allocate(index >> PAGE_BITS)
-        block: bytearray = self._blocks[index >> BLOCK_BITS]
-        at: int = (index & BLOCK_MASK) << 2
-        if at >= len(block):
-            self._allocate(index >> PAGE_BITS)
-        block[at] = int(word & 0xFF)
-        block[at + 1] = int(word >> 8 & 0xFF)
-        block[at + 2] = int(word >> 16 & 0xFF)
-        block[at + 3] = int(word >> 24 & 0xFF)
+        self._blocks[number][index & BLOCK_MASK] = u32(word)
 
     def end(self) -> int:
         """Return an index from which on all words are 0."""
@@ -134,7 +122,7 @@ class WordArray:
         del self._states[count:]
         del self._blocks[count // BLOCK_PAGES + 1 :]
         if count // BLOCK_PAGES < len(self._blocks):
-            del self._blocks[-1][_start_of(count) :]
+            self._blocks[-1] = self._blocks[-1][: _start_of(count)]
         self._kept_pages = min(self._kept_pages, count)
 
     def free_some(self, pages: int) -> int:
@@ -143,15 +131,16 @@ class WordArray:
         self.keep_pages(len(self._states) - freed)
         return freed
 
-    def _allocate(self, page: int) -> Any:
+    def _allocate(self, page: int) -> vec[u32]:
         """Make a page exist, and return its block. A small array grows page by page."""
         number = page // BLOCK_PAGES
         while len(self._blocks) <= number:
-            self._blocks.append(_new_block(bytearray()))
+            self._blocks.append(vec[u32]())
         block = self._blocks[number]
         pages = BLOCK_PAGES if number and not len(block) else page % BLOCK_PAGES + 1
-        if pages > len(block) // _PAGE_ITEMS:
-            block.extend(_new_block(bytearray((pages - len(block) // _PAGE_ITEMS) * PAGE_BYTES)))
+        if pages > len(block) // PAGE_WORDS:
+            content = bytes(memoryview(block)).ljust(pages * PAGE_BYTES, b"\0")
+            block = self._blocks[number] = _words_of(content)
             self._states.extend(bytes(max(number * BLOCK_PAGES + pages - len(self._states), 0)))
         return block
 
@@ -160,7 +149,7 @@ class WordArray:
 
     def _copy_page(self, number: int) -> bytes:
         start = _start_of(number)
-        return bytes(self._blocks[number // BLOCK_PAGES][start : start + _PAGE_ITEMS])
+        return bytes(memoryview(self._blocks[number // BLOCK_PAGES])[start : start + PAGE_WORDS])
 
     def _unshare(self, number: int) -> None:
         if number in self._shared:
@@ -198,18 +187,22 @@ class WordArray:
 
     def load_page(self, number: int, content: bytearray) -> None:
         """Replace a page by that of a delta."""
-        start = _start_of(number)
-        self._allocate(number)[start : start + _PAGE_ITEMS] = _new_block(content)
+        block = self._allocate(number)
+        at: i64 = _start_of(number)
+        for word in _words_of(content):
+            block[at] = word
+            at += 1
 
-    def replay(self, journal: bytearray, pages: "i64") -> None:
+    def replay(self, journal: bytearray, pages: i64) -> None:
         """Apply the changes of a journal that are within the first `pages`."""
-        for at in range(0, len(journal), TOUCHED_AT_ONCE * CHANGE_BYTES):
-            end = min(at + TOUCHED_AT_ONCE * CHANGE_BYTES, len(journal))
-            indexes = [int(_word_at(journal, each + 4)) for each in range(at, end, CHANGE_BYTES)]
+        words = _words_of(journal)
+        for at in range(0, len(words), 2 * TOUCHED_AT_ONCE):
+            end = min(at + 2 * TOUCHED_AT_ONCE, len(words))
+            indexes = [int(words[each + 1]) for each in range(at, end, 2)]
             self.touch(indexes)
             for number, index in enumerate(indexes):
                 if index >> PAGE_BITS < pages:
-                    self.set_unsaved(index, _word_at(journal, at + number * CHANGE_BYTES))
+                    self.set_unsaved(index, int(words[at + 2 * number]))
 
     def mark_saved(self) -> None:
         """End loading: the content is that of the last checkpoint."""
@@ -218,21 +211,9 @@ class WordArray:
         self._kept_pages = PAGES_MAX
 
 
-def _new_block(content: bytearray) -> Any:
-    return content if COMPILED else array("I", content)
+def _words_of(content: bytes | bytearray) -> vec[u32]:
+    return vec[u32](memoryview(content).cast("I"))
 
 
 def _start_of(page: int) -> int:
-    return page % BLOCK_PAGES * _PAGE_ITEMS
-
-
-def _word_at(data: bytearray, offset: "i64") -> "i64":
-    at: int = offset
-    first: i64 = data[at]
-    second: i64 = data[at + 1]
-    third: i64 = data[at + 2]
-    fourth: i64 = data[at + 3]
-    return first | second << 8 | third << 16 | fourth << 24
-
-
-_PAGE_ITEMS: Final[int] = PAGE_BYTES if COMPILED else PAGE_WORDS  # in a block
+    return page % BLOCK_PAGES * PAGE_WORDS

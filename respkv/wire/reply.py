@@ -36,7 +36,8 @@ Reply = Any
 
 OK: Final = "OK"
 OK_RESP: Final = b"+OK\r\n"
-_COMMON_STATUSES: Final = {OK: OK_RESP, "PONG": b"+PONG\r\n", "QUEUED": b"+QUEUED\r\n"}
+QUEUED: Final = "QUEUED"
+_COMMON_STATUSES: Final = {OK: OK_RESP, "PONG": b"+PONG\r\n"}
 NULL_RESP2: Final = b"$-1\r\n"
 NULL_RESP3: Final = b"_\r\n"
 
@@ -260,6 +261,8 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(CRLF)
     elif reply is OK:
         parts.append(OK_RESP)
+    elif reply is QUEUED:
+        parts.append(b"+QUEUED\r\n")
     elif type(reply) is int:
         number: int = reply
         parts.append(INTEGERS[number] if 0 <= number < SMALL_INTEGERS else b":%d\r\n" % number)
@@ -267,7 +270,9 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(NULL_RESP2 if resp == 2 else NULL_RESP3)
     elif isinstance(reply, str):
         known = _COMMON_STATUSES.get(reply)
-        parts.append(known or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape"))
+        parts.append(
+            known if known is not None else b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
+        )
     elif isinstance(reply, (list, tuple)):
         parts.append(array_header(len(reply)))
         encode_items(reply, resp, parts)
@@ -365,7 +370,8 @@ def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[byte
         and _join_equal_length(items, parts)
     ):
         return
-    for item in items:
+    listed = items if isinstance(items, list) else list(items)  # compiled, needs no iterator
+    for item in listed:
         if type(item) is bytes:
             length = len(item)
             parts.append(BULK_HEADERS[length] if length < SHORT_BULK_BYTES else b"$%d\r\n" % length)

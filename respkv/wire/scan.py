@@ -6,13 +6,17 @@ Interpreted, a byte costs 50 times as much, so that build uses `split.py`.
 
 from typing import TYPE_CHECKING, Final
 
+from librt.strings import read_u64_le
+
 from respkv.wire.run import Argv, Run
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
-COMPARED_BYTES_MAX: Final = 32
+COMPARED_BYTES_MAX: Final = 64
+ARGUMENT_BYTES_MIN: Final = 6
+_NO_RUN: Final[list[Argv]] = []
 NAME_SLOTS: Final = 4_096  # a power of two, and several times the number of names
 
 # Command names, in a hash table with linear probing; b"" marks a free slot.
@@ -37,49 +41,62 @@ def parse_by_scanning(data: bytes, runs: list[Run], is_lenient: bool = False) ->
     start: i64 = 0
     run_start: i64 = 0
     end: i64 = len(data)
-    run: list[Argv] = []
+    run = _NO_RUN
     name = key = b""  # of the last command
     count = 0
     try:
         while start < end and data[start] == 0x2A:  # "*"
-            missing, at = _read_length(data, start + 1, is_lenient)
-            if missing <= 0:
+            arguments, at = _read_length(data, start + 1, is_lenient)
+            if arguments <= 0 or ARGUMENT_BYTES_MIN * arguments > end - at:
                 break
-            argv: Argv = []
-            while missing and data[at] == 0x24:  # "$"
+            argv = _argv_of(arguments, name)
+            position: i64 = 0
+            while position < arguments and data[at] == 0x24:  # "$"
                 length, at = _read_length(data, at + 1, is_lenient)
                 if length < 0:
                     break
                 stop = at + length
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
-                if not argv and length == len(name) and _matches_at(name, data, at):
-                    argv.append(name)
-                elif not argv and length:
-                    argv.append(_names[_find_slot(data, at, length)] or data[at:stop])
-                elif len(argv) == 1 and length == len(key) and _matches_at(key, data, at):
-                    argv.append(key)  # reuse the object, and its cached hash
+                if position == 0 and length:
+                    if length != len(name) or not _matches_at(name, data, at):
+                        known = _names[_find_slot(data, at, length)]
+                        argv[0] = known if len(known) else data[at:stop]
+                elif position == 1 and length == len(key) and _matches_at(key, data, at):
+                    argv[1] = key  # reuse the object, and its cached hash
                 else:
-                    argv.append(data[at:stop])
+                    argv[position] = data[at:stop]
                 at = stop + 2
-                missing -= 1
-            if missing:
+                position += 1
+            if position < arguments:
                 break
             if len(argv) != count or argv[0] != name:
                 if run:
                     runs.append((run, data[run_start:start]))
-                    run = []
                     run_start = start
+                run = [argv]
                 name, count = argv[0], len(argv)
+            else:
+                run.append(argv)
             if count > 1:
                 key = argv[1]
-            run.append(argv)
             start = at
     except IndexError:  # the last command is incomplete
         pass
     if run:
         runs.append((run, data[run_start:start] if run_start or start < end else data))
     return start
+
+
+def _argv_of(count: "i64", filler: bytes) -> Argv:
+    """Return a list of its final size; compiled, a literal is the cheapest way to get one."""
+    if count == 2:
+        return [filler, filler]
+    if count == 3:
+        return [filler, filler, filler]
+    if count == 4:
+        return [filler, filler, filler, filler]
+    return [filler] if count == 1 else [filler] * count
 
 
 def _read_length(data: bytes, at: "i64", is_lenient: bool) -> "tuple[i64, i64]":
@@ -117,6 +134,10 @@ def _matches_at(expected: bytes, data: bytes, start: "i64") -> bool:
     at: i64 = len(expected)
     if at > COMPARED_BYTES_MAX:
         return False
+    while at >= 8:
+        at -= 8
+        if read_u64_le(expected, at) != read_u64_le(data, start + at):
+            return False
     while at > 0:
         at -= 1
         wanted: i64 = expected[at]

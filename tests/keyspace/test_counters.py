@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.counters import COUNTERS, SHORT_MAX, count_keys
+from respkv.keyspace.counters import SHORT_MAX, count_keys
 from respkv.keyspace.keyspace import Keyspace
 
 
@@ -17,6 +17,6 @@ def test_counting_keys_equals_changing_each(dbs: tuple[int, ...], sums_terms: bo
     for db in dbs:
         for key in keys:
             keyspace.store(db, key, b"v", None)
-    counters = [0] * COUNTERS
+    counters = Keyspace().counters
     count_keys(counters, keys, dbs, sums_terms)
     assert counters == keyspace.counters

@@ -166,9 +166,9 @@ def test_flush_and_swap_change_every_key_in_semantics_1() -> None:
     keyspace.set(b"other", b"v")
     before = list(keyspace.counters)
     keyspace.swap(1, 2)
-    assert keyspace.counters == [counter + 1 for counter in before]
+    assert list(keyspace.counters) == [counter + 1 for counter in before]
     keyspace.flush_all()
-    assert keyspace.counters == [counter + 2 for counter in before]
+    assert list(keyspace.counters) == [counter + 2 for counter in before]
 
 
 def test_sweep_removes_only_expired_keys_in_all_databases() -> None:

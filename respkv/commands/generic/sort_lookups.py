@@ -74,7 +74,7 @@ class Lookups:
     def steps(self) -> Steps[bool]:
         """Fill `found`; return False if the source key changed, which makes the results invalid."""
         keyspace = self._keyspace
-        counters = keyspace.counters.copy()
+        counters = list(keyspace.counters)
         for number, pattern in enumerate(self._patterns):
             if pattern.is_element:
                 self.found.append(list(self._elements))
@@ -91,7 +91,7 @@ class Lookups:
             if len(stale) <= LAST_LOOKUPS:
                 self._repeat(stale)
                 return True
-            counters = keyspace.counters.copy()
+            counters = list(keyspace.counters)
             for start in range(0, len(stale), STEP_LOOKUPS):
                 self._repeat(stale[start : start + STEP_LOOKUPS])
                 yield 0

@@ -9,9 +9,10 @@ Record files store these bytes, so the layout is a disk format.
 from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
+from librt.strings import BytesWriter
+
 from respkv.buffers import (
     COMPILED,  # compiled loops are faster than builtins
-    concatenate,
 )
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
@@ -98,7 +99,10 @@ def sizes_of(items: list[bytes]) -> bytes:
     """Return one byte for each of these short items: its size."""
     if not COMPILED:
         return bytes(map(len, items))
-    return concatenate([BYTE[len(item)] for item in items])
+    sizes = BytesWriter()
+    for item in items:
+        sizes.append(len(item))
+    return sizes.getvalue()
 
 
 def largest(sizes: bytes) -> int:

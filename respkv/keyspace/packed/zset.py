@@ -3,6 +3,8 @@
 from struct import Struct
 from typing import ClassVar, Final
 
+from librt.strings import BytesWriter, read_f64_le, write_f64_le
+
 from respkv.buffers import concatenate
 from respkv.keyspace.packed.base import (
     BYTE,
@@ -26,7 +28,6 @@ from respkv.keyspace.types.zset import ZSet, zset_encoding, zset_of
 SCORE_BYTES: Final = 8
 _SCORES: Final = [Struct(f"<{count}d") for count in range(SMALL_ELEMENTS + 1)]  # by their count
 _pack_score: Final = _SCORES[1].pack
-_score_from: Final = _SCORES[1].unpack_from
 
 
 class PackedZSet(Packed):
@@ -42,8 +43,7 @@ class PackedZSet(Packed):
         at = self._score_offset(member)
         if at < 0:
             return None
-        score: float = _score_from(self.data, at)[0]
-        return score
+        return read_f64_le(self.data, at)
 
     def set(self, member: bytes, score: float) -> bool:
         """Give `member` this score; return whether the member is new."""
@@ -76,17 +76,17 @@ class PackedZSet(Packed):
 
     def remove_scores(self, low: float, low_open: bool, high: float, high_open: bool) -> int:
         """Remove the members whose scores lie between two bounds; return how many."""
-        scores = self._scores()
+        count = self.data[0]
         kept: list[int] = []
-        for position in range(len(scores)):
-            score = scores[position]
+        for position in range(count):
+            score = read_f64_le(self.data, HEADER_BYTES + count + SCORE_BYTES * position)
             if (score <= low if low_open else score < low) or (
                 score >= high if high_open else score > high
             ):
                 kept.append(position)
-        if len(kept) < len(scores):
+        if len(kept) < count:
             self._keep(kept)
-        return len(scores) - len(kept)
+        return count - len(kept)
 
     def _keep(self, positions: list[int]) -> None:
         data = self.data
@@ -141,10 +141,14 @@ def new_packed_zset(members: list[bytes], scores: list[float]) -> PackedZSet | N
     if count > SMALL_ELEMENTS or not are_short(members) or not are_distinct(members):
         return None
     sizes = sizes_of(members)
-    parts = [header(count, count, largest(sizes)), sizes]
+    out = BytesWriter()
+    out.write(header(count, count, largest(sizes)))
+    out.write(sizes)
     for score in scores:
-        parts.append(_pack_score(score + 0.0))
-    return PackedZSet(concatenate(parts + members))
+        write_f64_le(out, score + 0.0)
+    for member in members:
+        out.write(member)
+    return PackedZSet(out.getvalue())
 
 
 def pack_zset(zset: ZSet) -> PackedZSet:

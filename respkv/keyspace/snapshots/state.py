@@ -5,6 +5,9 @@ from contextlib import ExitStack
 from itertools import chain
 from typing import Final, NamedTuple
 
+from librt.vecs import vec
+from mypy_extensions import u64
+
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cluster_wide.versioned import VersionedState
@@ -69,7 +72,7 @@ def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack) -> Iterator[bytes]:
 
 
 def _header(keyspace: Keyspace) -> bytes:
-    return chunk_format.header(keyspace.now_ms, len(keyspace.databases), keyspace.counters)
+    return chunk_format.header(keyspace.now_ms, len(keyspace.databases), list(keyspace.counters))
 
 
 def load_state(chunks: Iterable[bytes], backing: Backing | None = None) -> Keyspace:
@@ -92,7 +95,7 @@ def load_state_incrementally(
             now_ms, databases, counters = chunk_format.read_header(chunk)
             keyspace = Keyspace(databases, backing)
             keyspace.now_ms = keyspace.context.leader_ms = now_ms
-            keyspace.counters = counters
+            keyspace.counters = vec[u64](counters)
             reader = chunk_format.Reader(keyspace.databases)
         elif joined := reader.join(chunk):
             if section := _SECTION_OF_TAG.get(joined[:1]):

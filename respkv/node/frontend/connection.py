@@ -83,7 +83,7 @@ class Connection(Dispatcher):
     def connection_made(self, transport: asyncio.Transport) -> None:
         """Admit a new client, or send the reason for refusing it and close."""
         self._transport = transport
-        self._writer = SocketWriter(transport)
+        self._writer = SocketWriter(transport, is_only_writer=True)
         path = transport.get_extra_info("sockname")
         is_unix = self.is_unix = isinstance(path, (str, bytes))
         peer, local = remote_address(transport), local_address(transport)
@@ -112,7 +112,11 @@ class Connection(Dispatcher):
         self.node.stats.socket_reads += 1
         if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
-                self._read(data)
+                self.node.runtime.begin_input(self)
+                try:
+                    self._read(data)
+                finally:
+                    self.node.runtime.end_input()
             else:  # an event loop may deliver 32 chunks at once, which would starve other clients
                 self._backlog.add(data)
                 self._begin_backlog()

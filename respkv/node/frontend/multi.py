@@ -37,7 +37,7 @@ from respkv.replica.batch import select_in_transaction
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts
 from respkv.semantics import SESSION_SEMANTICS
-from respkv.wire.reply import Reply
+from respkv.wire.reply import QUEUED, Reply
 from respkv.wire.run import Argv, encode_command
 
 # These commands change the encoding of replies, or the permissions of commands in flight. They
@@ -51,7 +51,6 @@ NOT_QUEUED: Final = frozenset(
     b"RESPKV.REPLACE".split()
 )
 ABORTED: Final = b"EXECABORT Transaction discarded because of previous errors."
-QUEUED: Final = "QUEUED"
 ALWAYS_CHANGED: Final[Watched] = (0, b"", -1, -1)  # no modification counter is negative
 
 

@@ -33,6 +33,7 @@ QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
 DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
 SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
+LONE_INPUTS_MIN: Final = 8  # after this many in a row, a client seems to be the only one
 COALESCE_SECONDS: Final = 0.01  # ready replies stop waiting for the client's next ones after this
 
 
@@ -44,7 +45,7 @@ class NodeRuntime(Runtime):
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
         self.current_client: Client | None = None  # the client whose input is being dispatched
-        self.on_end_of_turn: Callable[[], None] = lambda: None
+        self.on_end_of_turn: Callable[[], None] | None = None
         self.send_messages: Callable[[], None] = lambda: None  # flushes the messages to peers
         self.check_memory: Callable[[], None] | None = None  # set while maxmemory is set
         self.before_replies: Callable[[], None] | None = None  # one-shot hook for this turn
@@ -59,6 +60,9 @@ class NodeRuntime(Runtime):
         self._ready_clients: list[Client] = []
         self._answered: list[Client] = []  # flushed once all readable clients have been read
         self._last_answered: Client | None = None
+        self._last_reader = 0  # the `id` of the client whose input came last
+        self._inputs_in_a_row = 0
+        self._ends_with_input = False  # `end_input` ends the turn, if that is requested
         self._partly_answered: list[Client] = []  # flushed together with their next replies
         self._coalesce_timer_runs = False
         self._steps: deque[Steps[None]] = deque()
@@ -102,8 +106,27 @@ class NodeRuntime(Runtime):
             self._turn_requested = True
             if self.turn_seconds:
                 self._loop.call_later(self.turn_seconds, self._end_turn)
-            else:
+            elif not self._ends_with_input:
                 self._call_soon(self._end_turn_callback)
+
+    def begin_input(self, client: Client) -> None:
+        """Note that a client's socket is being read; `end_input` must follow.
+
+        No other input would join the turn of a lone client, so it needs no callback of the loop.
+        """
+        if id(client) != self._last_reader:
+            self._last_reader, self._inputs_in_a_row = id(client), 0
+        elif self._inputs_in_a_row < LONE_INPUTS_MIN:
+            self._inputs_in_a_row += 1
+        else:
+            self._ends_with_input = not (self._turn_requested or self._in_turn or self.turn_seconds)
+
+    def end_input(self) -> None:
+        """End the turn of a lone client."""
+        if self._ends_with_input:
+            self._ends_with_input = False
+            if self._turn_requested:
+                self._end_turn()
 
     def request_sending(self) -> None:
         """Make sure that a turn ends, so that queued messages and replies are sent."""
@@ -265,7 +288,8 @@ class NodeRuntime(Runtime):
         self._in_turn = self.has_readers = False
         self.send_messages()
         self._send_replies()
-        self.on_end_of_turn()
+        if self.on_end_of_turn is not None:
+            self.on_end_of_turn()
         if self.check_memory is not None:
             self.check_memory()
         if self.seals and not self._seal_requested and not self.wal.sealed:
@@ -297,9 +321,10 @@ class NodeRuntime(Runtime):
             self.fail(failure)
 
     def _send_replies(self) -> None:
-        ready, self._ready_clients = self._ready_clients, []
-        for client in ready:
-            client.send_replies()
+        if self._ready_clients:
+            ready, self._ready_clients = self._ready_clients, []
+            for client in ready:
+                client.send_replies()
         if self._partly_answered:
             waiting, self._partly_answered = self._partly_answered, []
             for client in waiting:
