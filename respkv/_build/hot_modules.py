@@ -79,7 +79,7 @@ OTHERS = {
     "replica/protocol/": ("codec", "forward"),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke", "lua_state", "lua_values"),
-        *("preemption", "redis_call"),
+        *("native_json", "preemption", "redis_call"),
     ),
     "wire/": ("frames", "inline", "streamed_reply"),
 }

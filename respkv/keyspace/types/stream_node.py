@@ -11,6 +11,7 @@ from bisect import bisect_left, bisect_right
 from struct import Struct
 from typing import Final
 
+from respkv.buffers import concatenate
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
@@ -56,7 +57,7 @@ class Node:
         ms, sequence = entry_id >> 64, entry_id & SEQUENCE_MASK
         parts: list[bytes] = []
         self._encode(ms, sequence, items, parts)
-        self.data += b"".join(parts)
+        self.data += concatenate(parts)
         self.ms.append(ms)
         self.sequence.append(sequence)
         self.ends.append(len(self.data))

@@ -67,6 +67,8 @@ class SpeculativeRun:
     def pop_rest(self) -> list[Item]:
         """Remove and return the items that did not run because the entry is full."""
         items = self.batch.items
+        if len(items) == len(self.outcomes):
+            return []
         rest = items[len(self.outcomes) :]
         del items[len(self.outcomes) :]
         self.has_rest = bool(rest)
