@@ -38,6 +38,11 @@ def _long(call: str) -> Case:
     return _script(call, f"{_LONG} return #string.{call}", (8_000_000,))
 
 
+def _dense(unit: str, statement: str) -> Case:
+    setup = f"local text = string.rep('{unit}', tonumber(ARGV[1]) / {len(unit)})"
+    return _script(f"dense '{unit}': {statement}", f"{setup} {statement}", (1_000_000,))
+
+
 def _codec(library: str, encode: str, decode: str) -> list[Case]:
     cases = []
     for name, setup in (("job", _JOB), ("numbers", _NUMBERS)):
@@ -67,4 +72,12 @@ LIBRARIES = [
     _long("gsub(long, 'quick', 'slow')"),
     _long("gsub(long, '(%a+) (%d+)', '%2 %1')"),
     _long("gsub(long, '%a+', {fox = 'dog'})"),
+    _dense("ab", "text:gsub('a+b', 'x')"),
+    _dense("aa", "text:gsub('(a)%1', '%1')"),
+    _dense("(a)", "text:gsub('%b()', '')"),
+    _dense("<b>x", "text:gsub('<.->', '')"),
+    _dense("a ", "text:gsub('%w*', {a = 'b'})"),
+    _dense("k = v;", "text:gsub('(%w+)%s*=%s*(%w+)', '%2=%1')"),
+    _dense("12,ab,x;", "for a, b, c in text:gmatch('(.-),(.-),(.-);') do end"),
+    _dense("12,", "for at = 1, #text, 3 do text:find('(.-),', at) end"),
 ]

@@ -47,7 +47,7 @@ KILLED: Final = b"ERR Script killed by user with SCRIPT KILL..."
 _CHUNKS: Final = (
     *("sandbox", "guard", "base", "bounded", "replies", "redis", "binary", "json", "json_decode"),
     *("message_pack", "struct", "bit", "pattern_items", "pattern_search", "patterns", "library"),
-    "buffers",
+    *("buffers", "pattern_matcher"),
 )
 
 

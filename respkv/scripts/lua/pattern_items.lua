@@ -1,14 +1,17 @@
 -- What a pattern of string.find and its kin consists of, how much work of Lua's own matcher it may be,
 -- and errors that are worded like those of Lua's native functions.
 
-local find, gsub, match, sub = string.find, string.gsub, string.match, string.sub
+local byte, char, find, gsub, match, sub = string.byte, string.char, string.find, string.gsub, string.match, string.sub
 local error, getinfo, ipairs, pcall, tonumber = error, debug.getinfo, ipairs, pcall, tonumber
 
 local CAPTURES_MAX = 32
 local CHOICES_MAX = 1000 -- items of one pattern that may be matched in several ways
 local CACHED_MAX = 100
 local UNIT_MAX = 1000 -- work per place in the text, beyond which Lua's own matcher is not used
-local OWN = {patterns = true, pattern_items = true, pattern_search = true, sandbox = true} -- chunks
+local CLASS_BYTES_MAX, FOLLOWERS_MAX = 100, 8 -- longer classes, or more of them, are not compared
+local OWN = { -- chunks
+  patterns = true, pattern_items = true, pattern_matcher = true, pattern_search = true, sandbox = true,
+}
 
 -- --- errors ------------------------------------------------------------------------------------------
 
@@ -141,6 +144,95 @@ local function parse_item(pattern, at, marks, open)
   return {kind = "single", class = class, literal = literal}, after
 end
 
+local QUANTIFIERS = {single = "", optional = "?", least = "-", most = "*"}
+
+-- Returns the source of an item that is a class, with or without a quantifier.
+local function source_of(item)
+  local quantifier = item.some and "+" or QUANTIFIERS[item.kind]
+  return quantifier and item.class .. quantifier
+end
+
+-- --- sets of bytes -----------------------------------------------------------------------------------
+
+local ALL_BYTES = ""
+for code = 0, 255 do
+  ALL_BYTES = ALL_BYTES .. char(code)
+end
+
+local members, members_count = {}, 0 -- results of `bytes_of`
+
+-- Returns the bytes of a class, in ascending order.
+local function bytes_of(class)
+  if not members[class] then
+    if members_count >= CACHED_MAX then
+      members, members_count = {}, 0
+    end
+    members[class], members_count = gsub(ALL_BYTES, "(" .. class .. "*).?", "%1"), members_count + 1
+  end
+  return members[class]
+end
+
+-- Returns `bytes` without those that one of the items matches.
+local function without(bytes, items)
+  for _, item in ipairs(items) do
+    bytes = gsub(bytes, item.class, "")
+  end
+  return bytes
+end
+
+local ESCAPED = {[0] = "%z", [37] = "%%", [45] = "%-", [93] = "%]", [94] = "%^"} -- cannot delimit a range
+
+-- Returns a class of these bytes, which are in ascending order.
+local function class_of(bytes)
+  local codes, ranges, first = {byte(bytes, 1, -1)}, "", 1
+  while codes[first] do
+    local last, range = first, ESCAPED[codes[first]]
+    if not range then
+      while codes[last + 1] == codes[last] + 1 do
+        last = last + 1
+      end
+      while ESCAPED[codes[last]] do
+        last = last - 1
+      end
+      range = char(codes[first]) .. "-" .. char(codes[last])
+    end
+    ranges, first = range .. ranges, last + 1
+  end
+  return ranges == "" and "[^%z%Z]" or "[" .. ranges .. "]"
+end
+
+-- Returns the items that can match the first byte after item `position`. The rest of the pattern fails
+-- at any other byte. Returns nil if that is not known.
+local function followers_of(items, position)
+  local followers = {}
+  for later = position + 1, #items do
+    local item = items[later]
+    local kind = item.kind
+    if kind == "finish" then
+      return followers
+    elseif kind ~= "open" and kind ~= "close" then
+      if kind == "balance" then
+        item = {kind = "single", class = quoted(item.opens), literal = item.opens}
+      elseif kind == "again" and item.lead then
+        item = item.lead
+      end
+      if not item.class or #item.class > CLASS_BYTES_MAX or #followers == FOLLOWERS_MAX then
+        return nil
+      end
+      followers[#followers + 1] = item
+      if item.some or item.kind == "single" or kind == "frontier" then
+        return followers
+      end
+    end
+  end
+end
+
+-- --- bounds of the native matcher's work -------------------------------------------------------------
+
+local function weight_of(item)
+  return item.class and sub(item.class, 1, 1) == "[" and #item.class or 1
+end
+
 local SURE = {open = true, close = true, most = true, least = true, optional = true} -- these never fail
 
 -- Bounds the work of Lua's own matcher on `length` bytes; see work_of. Each repetition multiplies the
@@ -158,13 +250,13 @@ local function measure(entry)
   local starts_only = degree
   for position, item in ipairs(items) do
     local kind = item.kind
-    local cost = item.class and sub(item.class, 1, 1) == "[" and #item.class or 1
+    local cost = weight_of(item)
     unit = unit + cost
     if position <= last then
       if kind == "optional" then
         choices = choices * 2
       elseif item.certain or kind == "balance" or kind == "again" then
-        scans = scans + cost
+        scans = scans + cost + (item.retry_weight or 0)
       elseif kind == "least" or kind == "most" and position < last then
         degree = degree + 1
       end
@@ -177,19 +269,18 @@ local function measure(entry)
   end
 end
 
--- Marks repetitions that end where they must: the end, or a character they do not repeat, follows.
+-- Marks repetitions that can only end with their run, because nothing that they repeat may follow. The
+-- native matcher still tries the followers at each byte, which `retry_weight` accounts for.
 local function mark_certain(items)
-  local next_item
-  for position = #items, 1, -1 do
-    local item = items[position]
-    local kind = item.kind
-    if kind == "most" and next_item then
-      item.certain = next_item.kind == "finish"
-        or next_item.literal and (next_item.kind == "single" or next_item.some)
-        and not find(next_item.literal, item.class)
-    end
-    if kind ~= "open" and kind ~= "close" then
-      next_item = item
+  for position, item in ipairs(items) do
+    local followers = item.kind == "most" and #item.class <= UNIT_MAX and followers_of(items, position)
+    if followers then
+      local is_certain, weight = true, 0
+      for _, follower in ipairs(followers) do
+        is_certain = is_certain and not find(follower.literal or bytes_of(follower.class), item.class)
+        weight = weight + weight_of(follower)
+      end
+      item.certain, item.retry_weight = is_certain, weight > 1 and weight - 1 or 0
     end
   end
 end
@@ -202,13 +293,20 @@ local function entry_of(pattern)
   if entry then
     return entry
   end
-  local marks, open, items = {}, {}, {}
+  local marks, open, items, leads = {}, {}, {}, {} -- leads: the items with which captures must begin
   local source = match(pattern, "^%Z*") -- to Lua it ends there
   local anchored = sub(source, 1, 1) == "^"
   local at, choices = anchored and 2 or 1, 0
   while at and at <= #source do
-    items[#items + 1], at = parse_item(source, at, marks, open)
-    if items[#items].kind == "most" or items[#items].kind == "least" or items[#items].kind == "optional" then
+    local item, after = parse_item(source, at, marks, open)
+    local kind, previous = item.kind, items[#items]
+    items[#items + 1], at = item, after
+    if kind == "again" then
+      item.lead = leads[item.index]
+    elseif previous and previous.kind == "open" and (kind == "single" or item.some) then
+      leads[previous.index] = item
+    end
+    if kind == "most" or kind == "least" or kind == "optional" then
       choices = choices + 1
     end
   end
@@ -230,4 +328,8 @@ local function forget()
   entries, entries_count = {}, 0
 end
 
-return {entry_of = entry_of, quoted = quoted, complain = complain, refuse = refuse, forget = forget, OWN = OWN}
+return {
+  entry_of = entry_of, quoted = quoted, complain = complain, refuse = refuse, forget = forget, OWN = OWN,
+  bytes_of = bytes_of, class_of = class_of, followers_of = followers_of, source_of = source_of, without = without,
+  ALL_BYTES = ALL_BYTES, CLASS_BYTES_MAX = CLASS_BYTES_MAX,
+}

@@ -1,239 +1,45 @@
--- Finds where a pattern matches. Lua's own matcher is one instruction, however long it takes: a pattern
--- goes there only where little work is certain from it and the text's length. All others are matched
--- here, by functions made of the pattern's items, each calling what comes after it; so the hook that
--- counts instructions sees them, and can end them.
+-- Finds where a pattern matches. A call of Lua's native matcher cannot be preempted, so it only gets as
+-- much text as it is certain to finish soon. A longer text is searched window by window.
 --
--- `charge(steps)` counts towards the next checkpoint what Lua's functions do for this one; `items` is
--- what pattern_items.lua returns.
+-- A window is a copy of a part of the text. An attempt to match that never reaches the window's end has
+-- the same result as in the whole text. The window's `limit` is the last start for which that is certain,
+-- and the next window begins after it. Where a window would gain too little, pattern_matcher.lua searches.
+--
+-- `charge(steps)` counts native work towards the next checkpoint. `items` and `matcher` are the results
+-- of pattern_items.lua and pattern_matcher.lua.
 
-local charge, items = ...
+local charge, items, matcher = ...
 
-local byte, char, find, sub = string.byte, string.char, string.find, string.sub
-local ipairs, setmetatable, unpack = ipairs, setmetatable, unpack
-local complain, quoted = items.complain, items.quoted
+local find, gsub, match, rep, reverse, sub
+  = string.find, string.gsub, string.match, string.rep, string.reverse, string.sub
+local floor, ipairs, max, min = math.floor, ipairs, math.max, math.min
+local charge_bytes = matcher.charge_bytes
 
 local LINEAR_WORK_MAX = 1e7 -- work of Lua's own matcher that grows as the text
 local OTHER_WORK_MAX = 3e5 -- or faster: about a millisecond, though such bounds are seldom near the truth
+local UNCHARGED = 100 -- native work that is about that of the instructions around it
 local NEEDLE_MAX = 32 -- bytes that a plain search may compare at each place
-local UNFINISHED = {} -- instead of a capture that is not closed
+local WINDOW_WORK_MAX = 1e6 -- work in one window
+local CHECKPOINT_COST = 5000 -- a charge that causes a checkpoint
+local WINDOW_MIN = 64 -- bytes of the first window; each further one has twice as many
+local WINDOW_MAX = 16384
+-- Attempts after a window's limit can fail only because the text is cut, and take quadratic time to do
+-- so. More bytes than this also indicate long runs, at which the matcher in Lua is fast.
+local EXCESS_MAX = 24
+local CHARGED_BYTES_MAX = 512 -- of a text or window whose whole cost is charged for each search
+local MARKER = "\255" -- a byte that UTF-8 never has
+local MATCHER_BYTES = 2048 -- that the matcher in Lua searches before the native one is tried again
 
-local subject, size -- of the current search
-local starts, ends = {}, {} -- of its captures
-
-local function charge_bytes(count)
-  if count > 16 then
-    charge(count / 4)
-  end
-end
-
--- The characters of a class, by their codes; filled when asked.
-local function set_of(class)
-  return setmetatable({}, {__index = function(set, code)
-    local is = code ~= nil and find(char(code), class) ~= nil
-    if code then
-      set[code] = is
-    end
-    return is
-  end})
-end
-
-local make = {} -- functions that take a position and return where the match ends, by kind of item
-
-function make.single(item, after)
-  local set = set_of(item.class)
-  return function(at)
-    if set[byte(subject, at)] then
-      return after(at + 1)
-    end
-  end
-end
-
-function make.optional(item, after)
-  local set = set_of(item.class)
-  return function(at)
-    if set[byte(subject, at)] then
-      local found = after(at + 1)
-      if found then
-        return found
-      end
-    end
-    return after(at)
-  end
-end
-
-function make.most(item, after)
-  local set, run, weight = set_of(item.class), "^" .. item.class .. "*", #item.class
-  local least, certain = item.some and 1 or 0, item.certain
-  return function(at)
-    if not set[byte(subject, at)] then
-      return least == 0 and after(at) or nil
-    end
-    local _, last = find(subject, run, at)
-    if last > at + 1 then
-      charge_bytes((last - at) * weight)
-    end
-    if certain then
-      return after(last + 1)
-    end
-    for place = last + 1, at + least, -1 do
-      local found = after(place)
-      if found then
-        return found
-      end
-    end
-  end
-end
-
-function make.least(item, after)
-  local set = set_of(item.class)
-  return function(at)
-    while true do
-      local found = after(at)
-      if found then
-        return found
-      elseif not set[byte(subject, at)] then
-        return nil
-      end
-      at = at + 1
-    end
-  end
-end
-
-local function noting(places)
-  return function(item, after)
-    local index = item.index
-    return function(at)
-      places[index] = at
-      return after(at)
-    end
-  end
-end
-
-make.open, make.close = noting(starts), noting(ends)
-
-function make.again(item, after)
-  local index = item.index
-  if item.position then
-    return function() end
-  end
-  return function(at)
-    local length = ends[index] - starts[index]
-    charge_bytes(length)
-    if sub(subject, at, at + length - 1) == sub(subject, starts[index], ends[index] - 1) then
-      return after(at + length)
-    end
-  end
-end
-
-function make.balance(item, after)
-  local opens, closes = byte(item.opens), byte(item.closes)
-  local either = "[" .. quoted(item.opens) .. quoted(item.closes) .. "]"
-  return function(at)
-    if byte(subject, at) ~= opens then
-      return nil
-    end
-    local depth = 1
-    repeat
-      local place = find(subject, either, at + 1)
-      charge_bytes((place or size) - at)
-      if not place then
-        return nil
-      end
-      at = place
-      depth = depth + (byte(subject, at) == closes and -1 or 1)
-    until depth == 0
-    return after(at + 1)
-  end
-end
-
-function make.frontier(item, after)
-  local set = set_of(item.class)
-  return function(at)
-    local before = at > 1 and byte(subject, at - 1) or 0
-    if not set[before] and set[byte(subject, at) or 0] then
-      return after(at)
-    end
-  end
-end
-
-function make.finish(_, after)
-  return function(at)
-    if at > size then
-      return after(at)
-    end
-  end
-end
-
-function make.wrong(item)
-  return function()
-    complain(item.text)
-  end
-end
-
-local function done(at)
-  return at
-end
-
-local function compile(entry)
-  local body = done
-  for position = #entry.items, 1, -1 do
-    local item = entry.items[position]
-    body = make[item.kind](item, body)
-  end
-  entry.body = body
-  for _, item in ipairs(entry.items) do
-    if item.kind ~= "open" then
-      if not entry.anchored and (item.kind == "single" or item.some) then
-        entry.lead = item.class -- what all matches begin with
-      end
-      break
-    end
-  end
-end
-
-local function captures(entry)
-  local values, text = {}, subject
-  subject = nil
-  for index, mark in ipairs(entry.marks) do
-    if mark == "position" then
-      values[index] = starts[index]
-    elseif mark == "text" then
-      values[index] = sub(text, starts[index], ends[index] - 1)
-    else
-      values[index] = UNFINISHED
-    end
-  end
-  return unpack(values, 1, #entry.marks)
-end
-
-local function search_here(entry, text, from)
-  if not entry.body then
-    compile(entry)
-  end
-  subject, size = text, #text
-  repeat
-    if entry.lead then
-      local place = find(text, entry.lead, from)
-      charge_bytes(((place or size) - from) * #entry.lead)
-      if not place then
-        return nil
-      end
-      from = place
-    end
-    local after = entry.body(from)
-    if after then
-      return from, after - 1, captures(entry)
-    end
-    from = from + 1
-  until entry.anchored or from > size + 1
-end
+-- --- the cost of a native call -----------------------------------------------------------------------
 
 local function charged(unit, from, length, first, last, ...)
+  local work = unit / 4 * (first and last - from + 2 or length)
+  if work > UNCHARGED then
+    charge(work)
+  end
   if not first then
-    charge(unit / 4 * length)
     return nil
   end
-  charge(unit / 4 * (last - from + 2))
   return first, last, ...
 end
 
@@ -256,21 +62,290 @@ local function cost_of(entry, length)
   end
 end
 
+-- --- the limit of a window ---------------------------------------------------------------------------
+
+-- The limit is computed from the last item to the first. Each item has a function
+-- `step(limit, piece, reversed)`: given the last position in `piece` at which the items after it may
+-- start, it returns the last position at which this item may.
+
+local function before_byte(limit)
+  return limit - 1
+end
+
+local function before_everything()
+  return 0
+end
+
+local function before_run(class)
+  local run = "^" .. class .. "*"
+  return function(limit, piece, reversed)
+    local _, last = find(reversed, run, #piece + 1 - limit)
+    return #piece - last
+  end
+end
+
+-- A lazy repetition ends with its run, or earlier where the `rest` of the pattern matches.
+local function before_lazy_run(class, rest)
+  local step, last_match = before_run(class), "^.*()" .. rest
+  return function(limit, piece, reversed)
+    return max(step(limit, piece, reversed), match(sub(piece, 1, limit - 1), last_match) or 0)
+  end
+end
+
+local function before_open_pair(item)
+  local pair = "[^" .. items.quoted(item.opens) .. "]*%b" .. item.opens .. item.closes
+  local strides = {"^" .. rep(pair, 8), "^" .. pair}
+  if item.opens == item.closes then -- every one but the last opens a pair
+    local step = before_run("[^" .. items.quoted(item.opens) .. "]")
+    return function(limit, piece, reversed)
+      return step(limit - 1, piece, reversed) - 1
+    end
+  end
+  return function(limit, piece)
+    local at = 1
+    for _, stride in ipairs(strides) do
+      local _, last = find(piece, stride, at)
+      while last and last < limit do
+        at = last + 1
+        _, last = find(piece, stride, at)
+      end
+    end
+    return min(limit, (find(piece, item.opens, at, true) or limit) - 1)
+  end
+end
+
+local function step_of(item, rest)
+  local kind = item.kind
+  if kind == "single" or kind == "optional" then
+    return before_byte
+  elseif kind == "least" and rest then
+    return before_lazy_run(item.class, rest)
+  elseif kind == "least" or kind == "most" then
+    return before_run(item.class)
+  elseif kind == "balance" then
+    return before_open_pair(item)
+  elseif kind == "again" then
+    return before_everything
+  end
+end
+
+local function steps_of(entry)
+  local steps = {}
+  local rest = "" -- the later items without captures, while they are only classes
+  for position = #entry.items, 1, -1 do
+    local item = entry.items[position]
+    if item.kind == "again" then -- reaches no further than the items of its capture would
+      local is_inside = false
+      for earlier = position - 1, 1, -1 do
+        local other = entry.items[earlier]
+        if other.index == item.index and other.kind ~= "again" then
+          is_inside = other.kind == "close"
+        elseif is_inside then
+          steps[#steps + 1] = step_of(other)
+        end
+      end
+    else
+      steps[#steps + 1] = step_of(item, rest)
+    end
+    if item.kind ~= "open" and item.kind ~= "close" then
+      local source = items.source_of(item)
+      rest = rest and source and source .. rest
+    end
+  end
+  return steps
+end
+
+-- --- windows -----------------------------------------------------------------------------------------
+
+-- Adds to an entry what its windows need. `window_max` comes last, because a script may be aborted here.
+local function prepare(entry)
+  local size = not entry.unit and 0 or entry.anchored and CHARGED_BYTES_MAX or WINDOW_MAX
+  while size >= WINDOW_MIN and work_of(entry, size) > WINDOW_WORK_MAX do
+    size = floor(size * 0.8)
+  end
+  for _, item in ipairs(entry.items) do
+    entry.has_frontier = entry.has_frontier or item.kind == "frontier"
+    entry.has_position = entry.has_position or entry.marks[item.index] == "position"
+  end
+  entry.steps = size >= WINDOW_MIN and steps_of(entry)
+  entry.window_max = size
+end
+
+local function with_captures(first, last, _, _, ...)
+  return first, last, ...
+end
+
+-- Position captures count from the start of the text, so the match is repeated there.
+local function find_with_positions(piece, window, at)
+  local source = window.entry.source
+  local first, last = find(piece, source, at)
+  if first and first <= window.limit then
+    return with_captures(first, last, find(window.text, source, first + window.offset))
+  end
+end
+
+-- Returns the window for matches that start at `from` or later; `previous` is the one before, if any.
+--
+-- `window.find(window.piece, window.pattern, at)` searches it like string.find. Its positions and its
+-- `limit` are `offset` less than those in the text. `rate` is the cost of each position that is tried.
+local function window_at(entry, text, from, previous)
+  if not entry.window_max then
+    prepare(entry)
+  end
+  local steps, size = entry.steps, previous and previous.size * 2 or WINDOW_MIN
+  local offset = entry.has_frontier and from > 1 and from - 2 or from - 1 -- %f reads the byte before
+  if size > entry.window_max then
+    size = entry.window_max
+  end
+  if steps then
+    local piece, cost = sub(text, offset + 1, offset + size), work_of(entry, size) / 4
+    if entry.anchored or not entry.linear then -- the bound is far above the usual work
+      cost = min(cost / 16, CHECKPOINT_COST)
+    end
+    local limit, reversed = #piece + 1, nil
+    charge(cost)
+    if offset + size < #text then
+      limit, reversed = size, reverse(piece)
+      for position = 1, #steps do
+        limit = limit > 0 and steps[position](limit, piece, reversed) or 0
+      end
+    end
+    if not reversed or limit > 1 + size / 4 and (entry.linear or size - limit <= EXCESS_MAX + #steps) then
+      local window = {
+        entry = entry, text = text, from = from, size = size, piece = piece, offset = offset, limit = limit,
+        find = find, pattern = entry.source, rate = entry.anchored and cost or cost / size, reversed = reversed,
+      }
+      if entry.has_position then
+        window.find, window.pattern = find_with_positions, window
+      end
+      return window
+    end
+  end
+  local window = {
+    entry = entry, text = text, from = from, size = size, piece = text, offset = 0,
+    limit = steps and min(from + MATCHER_BYTES, #text + 1) or #text + 1, find = matcher.find, rate = 0,
+  }
+  window.pattern = window
+  return window
+end
+
+-- Returns the first window after this one that has a match from `from` on, and where in it that starts.
+local function next_window(window, from)
+  local entry, text = window.entry, window.text
+  while from <= #text + 1 do
+    window = window_at(entry, text, from, window)
+    local first = window.find(window.piece, window.pattern, from - window.offset)
+    if first and first <= window.limit then
+      return window, first
+    end
+    from = window.offset + window.limit + 1
+  end
+end
+
+-- Returns the class of the bytes past which no match continues, or false.
+local function boundary_of(entry)
+  local inner = {}
+  for _, item in ipairs(entry.items) do
+    if item.kind == "balance" then
+      return false
+    elseif item.class then
+      inner[#inner + 1] = item
+    elseif item.kind == "again" then
+      inner[#inner + 1] = {class = items.class_of("")} -- repeats only bytes of earlier items
+    end
+  end
+  local last = inner[#inner]
+  if last and (last.kind == "single" or last.kind == "optional") then
+    inner[#inner] = nil
+  end
+  charge(64 * entry.unit)
+  local bytes = items.without(items.ALL_BYTES, inner)
+  return bytes ~= "" and items.class_of(bytes)
+end
+
+-- Returns a position near the limit at which a gsub from the window's start makes an attempt. All its
+-- earlier attempts are within the limit. The window is native, not the last, and has `count` matches.
+local function cut_of(window, count)
+  local entry, piece, limit = window.entry, window.piece, window.limit
+  if entry.boundary == nil then
+    entry.boundary = boundary_of(entry)
+  end
+  local place = entry.boundary and find(window.reversed, entry.boundary, #piece + 1 - limit)
+  local at, source = place and #piece + 2 - place or 1, entry.source
+  if at > 1 + limit / 2 then
+    return at
+  end
+  local certain = count - (#piece + 1 - limit) -- at least so many matches start within the limit
+  if certain > 0 and not find(piece, MARKER, 1, true) then -- skip them natively
+    at = #piece + 2 - find(reverse((gsub(piece, source, MARKER, certain))), MARKER, 1, true)
+  end
+  while at <= limit do
+    local first, last = find(piece, source, at)
+    if not first or first > limit then
+      return limit + 1
+    end
+    at = last < first and first + 1 or last + 1
+  end
+  return at
+end
+
+-- --- single searches ---------------------------------------------------------------------------------
+
+-- The latest window of each entry, for loops of find or match. Weak, so that it retains no text.
+local latest = setmetatable({}, {__mode = "v"})
+
+-- Takes the result of a search in a window from `at`, and continues in the next windows if it must.
+local function conclude(window, at, first, last, ...)
+  local offset = window.offset
+  if first and first <= window.limit then
+    local work = window.rate * (first - at + 1) + (last - first + 1) * (window.entry.unit or 0) / 4
+    if work > UNCHARGED then
+      charge(work)
+    end
+    return first + offset, last + offset, ...
+  end
+  local entry = window.entry
+  if entry.anchored then
+    if window.rate > UNCHARGED then
+      charge(window.rate)
+    end
+    return nil
+  end
+  charge(window.rate * (window.size - at + 1))
+  window, at = next_window(window, offset + window.limit + 1)
+  if not window then
+    return nil
+  end
+  latest[entry] = window
+  return conclude(window, at, window.find(window.piece, window.pattern, at))
+end
+
 -- Returns where the next match begins and ends and its captures, as string.find.
 local function search(entry, text, from)
   local length = #text - from + 1
-  local cost = cost_of(entry, length)
-  if not cost then
-    return search_here(entry, text, from)
-  elseif entry.forward then
+  if entry.forward and (entry.anchored or entry.unit * length <= LINEAR_WORK_MAX) then
     return charged(entry.unit, from, entry.anchored and 1 or length, find(text, entry.source, from))
   end
-  charge(cost)
-  return find(text, entry.source, from)
+  local window = latest[entry]
+  if window and (window.text ~= text or from < window.from) then
+    window = nil
+  end
+  if not window or from > window.offset + window.limit then
+    local cost = (from == 1 or length <= CHARGED_BYTES_MAX) and cost_of(entry, length)
+    if cost then
+      charge(cost)
+      return find(text, entry.source, from)
+    end
+    local is_adjacent = window and from <= window.offset + window.limit + WINDOW_MIN
+    window = window_at(entry, text, from, is_adjacent and window)
+    latest[entry] = window
+  end
+  local at = from - window.offset
+  return conclude(window, at, window.find(window.piece, window.pattern, at))
 end
 
 local function search_plain(text, needle, from)
-  local lead = sub(needle, 1, NEEDLE_MAX)
+  local lead = #needle <= NEEDLE_MAX and needle or sub(needle, 1, NEEDLE_MAX)
   repeat
     local first, last = find(text, lead, from, true)
     charge_bytes((first or #text) - from)
@@ -291,12 +366,7 @@ local function search_plain(text, needle, from)
   until false
 end
 
--- What one script leaves must not be there for the next.
-local function forget()
-  subject = nil
-end
-
 return {
-  search = search, search_plain = search_plain, cost_of = cost_of, charge_bytes = charge_bytes,
-  forget = forget, UNFINISHED = UNFINISHED,
+  search = search, search_plain = search_plain, cost_of = cost_of, window_at = window_at, cut_of = cut_of,
+  next_window = next_window, charge_bytes = charge_bytes, forget = matcher.forget,
 }

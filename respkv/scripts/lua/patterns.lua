@@ -4,15 +4,14 @@
 
 local charge, items, searching = ...
 
-local char, find, gmatch, gsub, match, sub
-  = string.char, string.find, string.gmatch, string.gsub, string.match, string.sub
-local concat, ipairs, select, tonumber, tostring, type
-  = table.concat, ipairs, select, tonumber, tostring, type
+local find, gmatch, gsub, match, sub = string.find, string.gmatch, string.gsub, string.match, string.sub
+local concat, tonumber, tostring, type, unpack = table.concat, tonumber, tostring, type, unpack
+local ceil, min = math.ceil, math.min
 local complain, entry_of, refuse = items.complain, items.entry_of, items.refuse
 local charge_bytes, cost_of, search, search_plain
   = searching.charge_bytes, searching.cost_of, searching.search, searching.search_plain
+local cut_of, next_window, window_at = searching.cut_of, searching.next_window, searching.window_at
 
-local UNFINISHED = searching.UNFINISHED
 local SPECIALS = "[%^%$%*%+%?%.%(%[%%%-]"
 
 -- A call on a short text goes straight to Lua's own function if an earlier call has found that safe:
@@ -76,11 +75,16 @@ end
 local function matched(text, first, last, ...)
   if not first then
     return nil
-  elseif select("#", ...) == 0 then
+  elseif not ... then
     return sub(text, first, last)
   end
   return ...
 end
+
+-- Loops over a long text skip most checks. These tables have the entries of the patterns that passed them.
+-- A pattern that was only searched for as plain text has no items.
+local WEAK = {__mode = "v"}
+local find_entries, match_entries = setmetatable({}, WEAK), setmetatable({}, WEAK)
 
 local library = {}
 
@@ -96,6 +100,15 @@ function library.find(...)
       return find(...)
     end
   end
+  local entry = init and find_entries[pattern]
+  if entry and type(text) == "string" and #text > SHORT_MAX
+    and type(init) == "number" and init >= 1 and init <= #text and init % 1 == 0 then
+    if plain or entry.is_literal then
+      return search_plain(text, pattern, init)
+    elseif entry.items then
+      return search(entry, text, init)
+    end
+  end
   text, pattern = text_of(text), text_of(pattern)
   local from = text and pattern and start_of(init, #text)
   if not from then
@@ -104,11 +117,17 @@ function library.find(...)
   local is_literal = #pattern <= SHORT_MAX and not find(pattern, SPECIALS)
   if is_literal or plain then
     note(plain and plain_costs or find_costs, pattern, text, #text * #pattern / 16)
+    if init and #text > SHORT_MAX then
+      find_entries[pattern] = {is_literal = is_literal}
+    end
   end
   if is_literal or plain or not find(match(pattern, "^%Z*"), SPECIALS) then
     return search_plain(text, pattern, from)
   end
-  local entry = entry_of(pattern)
+  entry = entry_of(pattern)
+  if init and not entry.unfinished then
+    find_entries[pattern] = entry
+  end
   note(find_costs, pattern, text, cost_of(entry, #text))
   return checked(entry, search(entry, text, from))
 end
@@ -123,12 +142,20 @@ function library.match(...)
     end
     return match(text, pattern, init)
   end
+  local entry = init and match_entries[pattern]
+  if entry and type(text) == "string" and #text > SHORT_MAX
+    and type(init) == "number" and init >= 1 and init <= #text and init % 1 == 0 then
+    return matched(text, search(entry, text, init))
+  end
   text, pattern = text_of(text), text_of(pattern)
   local from = text and pattern and start_of(init, #text)
   if not from then
     refuse(match, ...)
   end
-  local entry = entry_of(pattern)
+  entry = entry_of(pattern)
+  if init and not entry.unfinished then
+    match_entries[pattern] = entry
+  end
   note(match_costs, pattern, text, cost_of(entry, #text))
   return matched(text, checked(entry, search(entry, text, from)))
 end
@@ -150,229 +177,221 @@ function library.gmatch(...)
   if cost and cost <= 3 * UNCHARGED then -- no more, because the work is done later than it is charged
     note(gmatch_costs, pattern, text, cost)
   end
-  local from = 1
+  local window
+  if cost and #text <= SHORT_MAX then
+    window = {text = text, piece = text, offset = 0, limit = #text + 1, find = find, pattern = entry.source,
+      rate = cost / (#text + 1)}
+  else
+    window = window_at(entry, text, 1)
+  end
+  local at = 1
   local function advance(first, last, ...)
-    if first then
-      from = last < first and first + 1 or last + 1
-      return matched(text, first, last, ...)
-    end
-  end
-  return function()
-    if from <= #text + 1 then
-      return advance(checked(entry, search(entry, text, from)))
-    end
-  end
-end
-
--- Returns a replacement's parts: texts, and numbers of captures, 0 for the whole.
-local function parts_of(text)
-  local parts, at = {}, 1
-  while true do
-    local escape = find(text, "%", at, true)
-    parts[#parts + 1] = sub(text, at, (escape or 0) - 1)
-    if not escape then
-      return parts
-    end
-    local sign = sub(text, escape + 1, escape + 1)
-    parts[#parts + 1] = tonumber(sign) or (sign == "" and "\0" or sign)
-    at = escape + 2
-  end
-end
-
-local function filled(parts, whole, ...)
-  local values, out = {...}, {}
-  for position, part in ipairs(parts) do
-    if type(part) == "number" then
-      local value = values[part]
-      if part == 0 or part == 1 and value == nil then
-        value = whole
-      elseif value == nil then
-        complain("invalid capture index")
-      elseif value == UNFINISHED then
-        complain("unfinished capture")
+    local limit = window.limit
+    if not first or first > limit then
+      if at <= limit then
+        charge(window.rate * (limit + 1 - at))
+        at = limit + 1
       end
-      part = value
-    end
-    out[position] = part
-  end
-  local text = concat(out)
-  charge_bytes(#text)
-  return text
-end
-
--- Returns a function of a match and its captures that tells what comes in its place.
-local function replacer(replacement, entry)
-  local kind = type(replacement)
-  if kind == "function" then
-    return function(whole, ...)
-      if entry.unfinished then
-        complain("unfinished capture")
-      elseif select("#", ...) == 0 then
-        return replacement(whole)
+      window, at = next_window(window, window.offset + at)
+      if window then
+        return advance(window.find(window.piece, window.pattern, at))
       end
-      return (replacement(...))
-    end
-  elseif kind == "table" then
-    return function(whole, key)
-      if key == UNFINISHED then
-        complain("unfinished capture")
-      end
-      return replacement[key == nil and whole or key]
-    end
-  end
-  local parts = parts_of(tostring(replacement))
-  return function(...)
-    return filled(parts, ...)
-  end
-end
-
-local function refuse_value(value)
-  complain("invalid replacement value (a " .. type(value) .. ")")
-end
-
--- Replaces the matches from `from` on; `out` has the result up to there, with `count` replacements.
-local function replace(entry, text, replacement, most, out, from, count)
-  local value_of = replacer(replacement, entry)
-  local out_count, copied = #out, from
-  local function take(first, last, ...)
-    if not first then
-      from = nil
       return
     end
-    local whole = sub(text, first, last)
-    local value = value_of(whole, ...)
-    if not value then
-      value = whole
-    elseif type(value) ~= "string" and type(value) ~= "number" then
-      refuse_value(value)
+    local work = window.rate * (last - at + 2)
+    if work > UNCHARGED then
+      charge(work)
     end
-    out[out_count + 1], out[out_count + 2] = sub(text, copied, first - 1), value
-    out_count, count = out_count + 2, count + 1
-    copied = last + 1
-    from = not entry.anchored and (last < first and first + 1 or copied)
+    at = last < first and first + 1 or last + 1
+    if entry.unfinished then
+      complain("unfinished capture")
+    elseif ... then
+      return ...
+    end
+    return sub(window.piece, first, last)
   end
-  while from and from <= #text + 1 and count < most do
-    take(search(entry, text, from))
+  return function()
+    if not window then
+      return
+    elseif at > window.limit then
+      return advance()
+    end
+    return advance(window.find(window.piece, window.pattern, at))
   end
-  out[out_count + 1] = sub(text, copied)
-  local result = concat(out)
-  charge_bytes(#result)
-  return result, count
+end
+
+-- Returns a replacement's parts: texts, and numbers of captures, 0 for the whole match. The second result
+-- is the error that a match must raise, if any.
+local function parts_of(text, marks)
+  local parts, at = {}, 1
+  while at <= #text do
+    local escape = find(text, "%", at, true) or #text + 1
+    local part
+    if escape > at then
+      part, at = sub(text, at, escape - 1), escape
+    else
+      local sign = sub(text, at + 1, at + 1)
+      local index = find(sign, "%d") and tonumber(sign)
+      if index == 1 and not marks[1] then
+        index = 0
+      elseif index and index > #marks then
+        return parts, "invalid capture index"
+      elseif marks[index] == "unfinished" then
+        return parts, "unfinished capture"
+      end
+      part, at = index or sign == "" and "\0" or sign, at + 2
+    end
+    parts[#parts + 1] = part
+  end
+  return parts
 end
 
 -- A tail call, so that an error of level 2 in the function names no line of this file.
-local function call(replacement, key)
+local function call(replacement, key, found)
+  if found then
+    return replacement(unpack(found, 3))
+  end
   return replacement(key)
 end
 
--- As `replace` with a function or a table, for an unanchored pattern with at most one capture that Lua's own
--- matcher may search. Lua's gsub would word errors differently, and would not let a function yield.
-local function replace_by_value(source, text, replacement, is_function, most)
+local IS_INDEX = {true, true, true, true, true, true, true, true, true} -- of a capture, in a replacement
+local JOINED_MAX = 4096 -- parts of a result that are joined at once
+local WRITTEN_MAX = 1e7 -- bytes that one call of Lua's gsub may write
+
+-- Replaces up to `most` matches from `at` on, one by one: Lua's gsub would word errors differently, and
+-- would not let a function yield. Returns the new text and the number of matches. With a `window`, that
+-- text ends at the position at which to continue, the third result. Otherwise `piece` is the whole text.
+local function replace_each(entry, piece, window, at, most, replacement, kind, problem)
+  local find, pattern, limit = find, entry.source, #piece + 1
+  if window then
+    find, pattern, limit = window.find, window.pattern, window.limit
+  end
   local out = {nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil} -- growing is slow
-  local out_count, from, copied, count = 0, 1, 1, 0
-  while from <= #text + 1 and count < most do
-    local first, last, key = find(text, source, from)
-    if not first then
+  local length, copied, count, has_several = 0, at, 0, entry.marks[2]
+  for number = 1, most do
+    local first, last, key, found
+    if has_several then
+      found = {find(piece, pattern, at)}
+      first, last, key = found[1], found[2], found[3]
+    else
+      first, last, key = find(piece, pattern, at)
+    end
+    if not first or first > limit then
+      at = (window and window.limit or limit) + 1
+      break
+    elseif problem then
+      complain(problem)
+    end
+    if kind == "string" then
+      if first > copied then
+        length = length + 1
+        out[length] = sub(piece, copied, first - 1)
+      end
+      for position = 1, #replacement do
+        local part = replacement[position]
+        if part == 0 then
+          part = sub(piece, first, last)
+          charge_bytes(#part)
+        elseif IS_INDEX[part] then
+          part = found and found[part + 2] or key
+        end
+        out[length + position] = part
+      end
+      length, copied = length + #replacement, last + 1
+    else
+      local value
+      key = key or last < first and "" or sub(piece, first, last)
+      if kind == "function" then
+        value = call(replacement, key, found)
+      else
+        value = replacement[key]
+      end
+      if value then
+        local value_kind = type(value)
+        if value_kind ~= "string" and value_kind ~= "number" then
+          complain("invalid replacement value (a " .. value_kind .. ")")
+        end
+        out[length + 1], out[length + 2] = first > copied and sub(piece, copied, first - 1) or "", value
+        length, copied = length + 2, last + 1
+      end
+    end
+    count = number
+    at = last < first and first + 1 or last + 1
+    if at > limit then
       break
     end
-    key = key or sub(text, first, last)
-    local value
-    if is_function then
-      value = call(replacement, key)
-    else
-      value = replacement[key]
-    end
-    if value then
-      local kind = type(value)
-      if kind ~= "string" and kind ~= "number" then
-        refuse_value(value)
-      end
-      out[out_count + 1], out[out_count + 2] = sub(text, copied, first - 1), value
-      out_count, copied = out_count + 2, last + 1
-    end
-    count, from = count + 1, last < first and first + 1 or last + 1
   end
-  out[out_count + 1] = sub(text, copied)
+  out[length + 1] = sub(piece, copied, window and at - 1)
+  local result = concat(out)
+  charge_bytes(#result)
+  if window then
+    return result, count, at
+  end
+  return result, count
+end
+
+-- As `replace_each`, with Lua's gsub. That cannot stop at a position, so what it makes of the text after
+-- the cut is removed again.
+local function replace_natively(window, most, replacement)
+  local piece, source = window.piece, window.pattern
+  charge(#replacement * #piece / 4)
+  local result, count = gsub(piece, source, replacement)
+  local cut = #piece + 2
+  if window.limit <= #piece then
+    cut = cut_of(window, count)
+    local excess, excess_count = gsub(sub(piece, cut), source, replacement)
+    result, count = sub(result, 1, #result - #excess), count - excess_count
+  end
+  if count > most then
+    return gsub(piece, source, replacement, most), most, #piece + 1
+  end
+  return result, count, cut
+end
+
+-- gsub for what one native call cannot do. `cost` is that of searching the whole text natively, if any.
+local function replace(entry, text, replacement, kind, most, cost)
+  local template, problem
+  if kind == "string" or kind == "number" then
+    template, kind = tostring(replacement), "string"
+    replacement, problem = parts_of(template, entry.marks)
+  elseif entry.unfinished and (kind == "function" or entry.marks[1] == "unfinished") then
+    problem = "unfinished capture"
+  end
+  if entry.anchored and most > 1 then
+    most = 1
+  end
+  local batch = template and ceil(JOINED_MAX / (#replacement + 1)) or JOINED_MAX -- matches joined at once
+  if cost and (#text < batch or most == 1) then
+    charge(cost)
+    return replace_each(entry, text, nil, 1, most, replacement, kind, problem)
+  end
+  local is_native = template and not problem and not entry.anchored
+  local out, from, count, window = {}, 1, 0, nil
+  repeat
+    local result, replaced, at
+    if not window or from > window.offset + window.limit then
+      window = window_at(entry, text, from, window)
+    end
+    local offset = window.offset
+    if is_native and window.find == find and not entry.has_frontier
+      and #template * #window.piece <= WRITTEN_MAX / 10 then
+      result, replaced, at = replace_natively(window, most - count, template)
+      window.limit = 0 -- the next one starts at the cut
+    else
+      result, replaced, at = replace_each(
+        entry, window.piece, window, from - offset, min(most - count, batch), replacement, kind, problem
+      )
+    end
+    out[#out + 1], count, from = result, count + replaced, at + offset
+  until from > #text + 1 or count >= most or entry.anchored
+  out[#out + 1] = sub(text, from)
   local result = concat(out)
   charge_bytes(#result)
   return result, count
 end
 
-local PIECE_MAX, PIECE_MIN = 65536, 64 -- bytes of a long text that Lua's gsub gets at once
-local PIECE_COST_MAX = 75000
-local WRITTEN_MAX = 1e7 -- bytes that one call of Lua's gsub may write
-local ITEMS_MAX = 64
-
--- Returns the class of the bytes after which a text can be cut, because no match goes on past them. There is
--- none if a match can be empty, or depends on its surroundings.
-local function boundary_of(entry)
-  local classes, is_never_empty = {}, false
-  for _, item in ipairs(entry.items) do
-    if item.class and item.kind ~= "frontier" then
-      classes[#classes + 1] = item.class
-      is_never_empty = is_never_empty or item.kind == "single" or item.some
-    elseif item.kind ~= "close" and not (item.kind == "open" and entry.marks[item.index] == "text") then
-      return false
-    end
-  end
-  if entry.anchored or not is_never_empty or #classes > ITEMS_MAX then
-    return false
-  elseif #entry.items == 1 and entry.items[1].kind == "single" then
-    return "."
-  end
-  local bytes = {}
-  for code = 1, 255 do
-    bytes[code] = char(code)
-  end
-  local unmatched = concat(bytes)
-  for _, class in ipairs(classes) do
-    charge(64 * #class)
-    unmatched = gsub(unmatched, class, "")
-  end
-  return unmatched ~= "" and "[" .. gsub(unmatched, "%p", "%%%0") .. "]"
-end
-
--- As `replace`, but by Lua's own matcher, piece by piece, for as long as the text can be cut. The replacement
--- is a sound text, or one that `replace_by_value` takes.
-local function replace_in_pieces(entry, text, replacement, most)
-  local kind = type(replacement)
-  local width = kind == "string" and #replacement or 0
-  if entry.boundary == nil then
-    entry.boundary = boundary_of(entry)
-  end
-  local size = PIECE_MAX
-  while size >= PIECE_MIN
-    and ((cost_of(entry, size) or 1 / 0) > PIECE_COST_MAX or width * size > WRITTEN_MAX / 10) do
-    size = size / 2
-  end
-  local out, from, count = {}, 1, 0
-  while entry.boundary and size >= PIECE_MIN and from <= #text and count < most do
-    local last = #text
-    if last - from >= size then
-      local middle = from + size / 2
-      local place = find(sub(text, middle, from + size - 1), entry.boundary)
-      if not place then
-        break
-      end
-      last = middle + place - 1
-    end
-    charge(cost_of(entry, size) + width * size / 4)
-    local piece, replaced = sub(text, from, last), nil
-    if kind == "string" then
-      piece, replaced = gsub(piece, entry.source, replacement, most - count)
-    else
-      piece, replaced = replace_by_value(entry.source, piece, replacement, kind == "function", most - count)
-    end
-    out[#out + 1], from, count = piece, last + 1, count + replaced
-  end
-  return replace(entry, text, replacement, most, out, from, count)
-end
-
--- Returns whether a replacement is text that only names captures there are.
+-- Returns whether a replacement only names captures there are.
 local function is_sound(replacement, entry)
-  if type(replacement) ~= "string" then
-    return false
-  end
   for sign in gmatch(replacement, "%%(%d?)") do
     if sign ~= "" and tonumber(sign) > 1 and not entry.marks[tonumber(sign)] then
       return false
@@ -385,12 +404,14 @@ function library.gsub(...)
   local text, pattern, replacement, most = ...
   local costs = gsub_costs[pattern]
   local cost = costs and most == nil and type(text) == "string" and costs[#text]
-  if cost and type(replacement) == "string" and #replacement <= SHORT_MAX and not find(replacement, "%", 1, true) then
+  local kind = type(replacement)
+  if cost and kind == "string" and #replacement <= SHORT_MAX and not find(replacement, "%", 1, true) then
     charge(cost + #replacement * #text / 4)
     return gsub(text, pattern, replacement)
+  elseif cost and (kind == "function" or kind == "table") then
+    return replace(entry_of(pattern), text, replacement, kind, #text + 1, cost)
   end
   text, pattern = text_of(text), text_of(pattern)
-  local kind = type(replacement)
   most = text and (most == nil and #text + 1 or integer_of(most))
   if not (text and pattern and most)
     or not (kind == "string" or kind == "number" or kind == "table" or kind == "function") then
@@ -399,21 +420,16 @@ function library.gsub(...)
   most = (most + 2 ^ 31) % 2 ^ 32 - 2 ^ 31
   local entry = entry_of(pattern)
   cost = cost_of(entry, #text)
-  if entry.unit and is_sound(replacement, entry) then
-    if not cost or 4 * cost + #replacement * #text > WRITTEN_MAX then
-      return replace_in_pieces(entry, text, replacement, most)
-    end
+  if not costs or not costs[#text] then
     note(gsub_costs, pattern, text, cost)
+  end
+  if cost and kind == "string" and 4 * cost + #replacement * #text <= WRITTEN_MAX and is_sound(replacement, entry) then
     charge(cost + #replacement * #text / 4)
     return gsub(text, entry.source, replacement, most)
-  elseif entry.unit and (kind == "function" or kind == "table") and #entry.marks <= 1 and not entry.anchored then
-    if not cost or cost > PIECE_COST_MAX then
-      return replace_in_pieces(entry, text, replacement, most)
-    end
-    charge(cost)
-    return replace_by_value(entry.source, text, replacement, kind == "function", most)
+  elseif most < 1 then
+    return text, 0
   end
-  return replace(entry, text, replacement, most, {}, 1, 0)
+  return replace(entry, text, replacement, kind, most, cost)
 end
 
 library.gfind = library.gmatch

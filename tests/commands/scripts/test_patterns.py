@@ -148,7 +148,7 @@ def test_a_repeated_call_gives_the_same_result(handlers: Ours) -> None:
 def test_gsub_of_a_long_text_in_pieces_misses_no_match(
     pattern: bytes, most: bytes, handlers: Ours
 ) -> None:
-    """A long replacement makes the pieces short. With COSTLY, the text is not cut at all."""
+    """The long replacement rules out one native call. With COSTLY, the text is not cut."""
     script = b"""
         local text = ('the  quick fox, 42 or quick 7.'):rep(400)
         local result, count = text:gsub(ARGV[1], '%1' .. ('-'):rep(900), tonumber(ARGV[2]))
@@ -167,7 +167,31 @@ def test_gsub_of_a_long_text_calls_a_function_for_every_match(handlers: Ours) ->
     assert handlers.call([b"EVAL", script, b"0"]) == b"*2\r\n:4000\r\n:1\r\n"
 
 
+@pytest.mark.parametrize(
+    ("unit", "call", "time_checks"),
+    [
+        ("ab", "text:gsub('a+b', 'x')", 150),
+        ("ab", "text:gsub('a-b', 'x')", 200),
+        ("a", "text:gsub('(a)%1', 'x')", 300),
+        ("(a)", "text:gsub('%b()', 'x')", 250),
+        ("<b>x", "text:gsub('<.->', '')", 300),
+        ("k=v;", "text:gsub('(%w+)%s*=%s*(%w+)', '%2=%1')", 300),
+        ("a b", "text:match('^(.-)%s*;(.-)$')", 400),
+        ("k=v;", "for key in text:gmatch('(%w+)=(%w+)') do end", 400),
+        ("a,", "for at = 1, #text, 2 do text:find('^([^,]*),', at) end", 1100),
+    ],
+)
+def test_dense_matches_in_a_long_text_take_few_instructions(
+    unit: str, call: str, time_checks: int, handlers: Ours
+) -> None:
+    """Each time check stands for 5,000 Lua instructions, or for as much native work."""
+    script = f"local text = ('{unit}'):rep({60_000 // len(unit)}) {call} return 1"
+    assert handlers.call_for([b"EVAL", script.encode(), b"0"], time_checks) == b":1\r\n"
+
+
 HOSTILE: Final = (
+    'return ("a"):rep(1.3e7):find("^.-b")',
+    'return (("a"):rep(40) .. (" "):rep(20)):rep(1e3):gsub("a*a*b", "")',
     'return ("a"):rep(40):find(("a*"):rep(12) .. "b")',
     'return ("a"):rep(40):match(("a-"):rep(12) .. "b")',
     'return ("a"):rep(40):gsub(("a?"):rep(40) .. ("a"):rep(40) .. "b", "")',
