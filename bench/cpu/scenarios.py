@@ -19,8 +19,8 @@ from respkv.keyspace.slots import slot_of
 CONTROL = "control"
 ALWAYS_WRITES = "rate limiter"  # each of its turns makes one log entry
 LEFT_OUT = "# CPU in bursts leaves out checkpoints, compaction, AOF rewrites and periodic fsyncs"
-ENTRY_PARTITIONS = 24
-ENTRY_SETS = 8  # as many as a node leads partitions
+ENTRY_PARTITIONS = 32  # a power of two, which every release accepts
+ENTRY_SETS = 8  # a node leads at least as many partitions
 ENTRY_STEPS = 10  # in a burst
 MANY_PARTITIONS = dataclasses.replace(
     CLUSTER,

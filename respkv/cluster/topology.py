@@ -105,6 +105,10 @@ class Topology:
 
     # --- serialization -----------------------------------------------------------------------
 
+    def copy(self) -> "Topology":
+        """Return a topology that shares nothing with this one."""
+        return Topology.decode(self.encode())
+
     def encode(self) -> str:
         """Return the topology as JSON. The keys are a format on disk and between nodes."""
         fields = {
@@ -236,7 +240,7 @@ class Topology:
 
         An older placement version, or children on their parents' nodes, are no reason.
         """
-        after = Topology.decode(self.encode())
+        after = self.copy()
         after.rebalance()
         if not self._has_copysets or self.moved_from:
             return bool(after.plan()["moves"])

@@ -42,7 +42,7 @@ from respkv.log.segment import (
     segment_names,
     segment_number,
 )
-from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name, snapshots
+from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, snapshot_name, snapshots
 
 
 def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]:
@@ -103,7 +103,7 @@ class SalvagePlan:
 
     def needs_file(self, partition: int, index: int) -> bool:
         """Return whether a state is neither empty, nor a child's first, which its parent's log has."""
-        return index > (1 if partition in self.children else 0)
+        return index > (INHERITED_INDEX if partition in self.children else 0)
 
 
 def plan_salvage(fs: FileSystem, directory: str, children: range = range(0)) -> SalvagePlan:

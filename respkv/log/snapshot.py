@@ -19,6 +19,7 @@ _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 CHECKPOINT_PREFIX: Final = "checkpoint-"
+INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 _READ_AHEAD_BYTES: Final = 16 << 10
 
 

@@ -5,12 +5,12 @@ from respkv.consensus.raft import Raft
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import LogDamaged
 from respkv.log.partition import RecoveredPartition
-from respkv.log.snapshot import SnapshotName, checkpoints, snapshot_name, snapshots
+from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, snapshot_name, snapshots
 from respkv.log.wal import Wal
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
-from respkv.replica.snapshots.saved_states import INHERITED_INDEX, loading_state
+from respkv.replica.snapshots.saved_states import loading_state
 from respkv.steps import Steps, complete
 from respkv.storage.damage import damage_in
 from respkv.storage.manifest import read_manifest

@@ -8,7 +8,9 @@ import ctypes
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from respkv.buffers import COMPILED
+from librt.strings import read_u32_le
+
+from respkv.buffers import COMPILED, concatenate
 from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
 from respkv.storage.word_array import (
     TOUCHED_AT_ONCE,
@@ -31,7 +33,6 @@ FLAGGED: Final = 1 << 31  # in the word of the hash
 HASH_MASK: Final = FLAGGED - 1
 
 LONG_KEY: Final = 255
-PROBED_MAX: Final = 2_048
 _BYTE: Final = tuple([bytes([number]) for number in range(256)])
 
 # SipHash with a secret key, so that clients cannot choose keys that collide. `hash` is the same
@@ -80,7 +81,6 @@ class Table:
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
         self.saved_bytes = 0  # `live_bytes` in that checkpoint
         self._seed: object = seed & _SEED_MASK  # compiled, an int is boxed for each call
-        self._probed: dict[bytes, int] = {}  # hashes from `likely_address`, for `find` and `write`
         self._heads = WordArray()
         self._linked: i64 = 0
         self._buckets: i64 = 1
@@ -109,7 +109,7 @@ class Table:
     def find(self, key: bytes) -> tuple[int, bytes]:
         """Return the position of a key and the body of its record; (-1, b"") if it has none."""
         if self._linked and not self.is_dropped:
-            hashed = self._probed_hash(key)
+            hashed = self._hash(key)
             position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
             while position >= 0:
                 body = self.read(position)
@@ -121,10 +121,6 @@ class Table:
     def likely_address(self, key: bytes) -> int:
         """Return the address of the first record that `find` would read, or 0."""
         hashed = self._hash(key)
-        if len(self._probed) >= PROBED_MAX:
-            self._probed.clear()
-        if len(key) < LONG_KEY:
-            self._probed[key] = hashed
         position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
         return 0 if position < 0 else self.address(position)
 
@@ -132,13 +128,13 @@ class Table:
         """Give a position a new record. `index_some` reports the positions that are `flagged`."""
         size = len(key)
         sized = _BYTE[size] if size < LONG_KEY else _BYTE[LONG_KEY] + size.to_bytes(4, "little")
-        address = self.records.append(b"".join([_BYTE[kind], sized, key, payload]))
+        address = self.records.append(concatenate([_BYTE[kind], sized, key, payload]))
         old, row = self.address(position), ROW_WORDS * position
         self.live_bytes += size_at(address) - size_at(old)
         self._set_address(position, address)
         flag: i64 = FLAGGED if flagged else 0
         if not old:
-            hashed = self._probed_hash(key)
+            hashed = self._hash(key)
             self.rows.set(row + HASH, hashed | flag)
             self._link(position, hashed)
             self._linked += 1
@@ -252,15 +248,7 @@ class Table:
 
     def _hash(self, key: bytes) -> "i64":
         digest = _siphash(self._seed, key)  # type: ignore[arg-type]
-        first: i64 = digest[0]
-        second: i64 = digest[1]
-        third: i64 = digest[2]
-        fourth: i64 = digest[3]
-        return (first | second << 8 | third << 16 | fourth << 24) & HASH_MASK
-
-    def _probed_hash(self, key: bytes) -> "i64":
-        hashed = self._probed.get(key)
-        return self._hash(key) if hashed is None else hashed
+        return int(read_u32_le(digest, 0)) & HASH_MASK
 
     def _bucket(self, hashed: "i64") -> "i64":
         bucket = hashed & self._mask

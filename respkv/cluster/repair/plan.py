@@ -123,7 +123,7 @@ class RepairPlan:
         if any([members[at].state == ACTIVE for at in self._lost]):
             raise _HeldBack("another node is unreachable")  # a rebalance would count on that one
         self._check_turn(number)
-        planned = Topology.decode(self.topology.encode())
+        planned = self.topology.copy()
         planned.add(members[number].member)
         if min(self._room(planned)[number]) < 0:
             raise _HeldBack("it lacks the disk space or maxmemory for its share")
@@ -153,7 +153,7 @@ class RepairPlan:
             return self._replaced(lost, groups, self._returned)
 
     def _replaced(self, lost: int, groups: list[int], returned: list[int]) -> Topology:
-        planned = Topology.decode(self.topology.encode())
+        planned = self.topology.copy()
         for number in returned:
             planned.set_state(number, ACTIVE)
         room = self._room(planned)

@@ -6,9 +6,8 @@ from itertools import islice
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_header
 from respkv.log.entry_index import READ_ENTRIES_MAX
-from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
+from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.saved_states import INHERITED_INDEX
 from respkv.storage.manifest import owner_chunks
 from respkv.storage.volume import Volume
 

@@ -13,6 +13,7 @@ from respkv.config import Config
 from respkv.entry import Entry
 from respkv.errors import CommandError
 from respkv.log.entry_block import pack_block
+from respkv.log.snapshot import INHERITED_INDEX
 from respkv.log.wal import SEGMENT_BYTES
 from respkv.node.backup.applied_log import anchor_at, applied_entries, clock_of
 from respkv.node.backup.kept_log import KeptLog
@@ -22,7 +23,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.replica.snapshots.saved_states import INHERITED_INDEX, SavedStates
+from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import Steps, Work, finish
 
 logger = logging.getLogger("respkv")

@@ -163,7 +163,7 @@ class MetadataGroup:
         requests = [args[at : at + count] for at in range(0, len(args), count)] if count else [[]]
         after = self.topology
         for request in requests:
-            changed = Topology.decode(after.encode())
+            changed = after.copy()
             try:
                 self._execute(changed, _AdminRequest([subcommand, *request], [], lambda _: None))
                 self._refuse_without_majority(changed)

@@ -58,7 +58,7 @@ class Sharding:
 
     def check(self, topology: Topology, answered: Answered) -> None:
         """Answer with the JSON report of `--dry-run`: the outcome, and what would break."""
-        node, after = self._node, Topology.decode(topology.encode())
+        node, after = self._node, topology.copy()
         if after.on_every_node:
             after.shard(node.config["cluster-replication-factor"])
             after.rebalance()

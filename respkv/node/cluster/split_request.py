@@ -8,7 +8,7 @@ import json
 from collections.abc import Callable
 
 from respkv.cluster.repair.plan import NodeReport, missing_quorum
-from respkv.cluster.topology import Topology, refusal
+from respkv.cluster.topology import refusal
 from respkv.errors import CommandError
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.multiraft.node_rpc import Answered
@@ -49,5 +49,5 @@ def _reachable_count(cluster: ClusterCoordinator, args: Argv) -> int:
     if cluster.view.semantics < SPLIT_SEMANTICS:
         raise refusal("partitions cannot split yet: run respkv cluster upgrade first")
     count = int(args[0][:18])
-    Topology.decode(cluster.topology.encode()).plan_splits(count)
+    cluster.topology.copy().plan_splits(count)
     return count

@@ -9,7 +9,7 @@ from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.placement.partition import PartitionPlacement
 from respkv.cluster.redirect import ClientEndpoint, address_of
 from respkv.cluster.repair.plan import missing_quorum
-from respkv.cluster.topology import METADATA, Topology
+from respkv.cluster.topology import METADATA
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica
 
@@ -115,7 +115,7 @@ def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) ->
 
 def rebalance_plan(cluster: ClusterCoordinator) -> dict[str, Any]:
     """Return the moves that a rebalance would make, and whether it is needed."""
-    wanted = Topology.decode(cluster.topology.encode())
+    wanted = cluster.topology.copy()
     wanted.upgrade_placement(cluster.view.semantics)
     wanted.rebalance()
     return wanted.plan() | {"needed": cluster.topology.needs_rebalance()}

@@ -8,13 +8,13 @@ from typing import Any
 from respkv.cluster.topology import Topology
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.log.snapshot import INHERITED_INDEX
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import freeing
-from respkv.replica.snapshots.saved_states import INHERITED_INDEX
 from respkv.steps import finish
 from respkv.storage.volume import FileSet
 

@@ -13,7 +13,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.keyspace.snapshots.unsaved import detached_bytes
 from respkv.log.damage import LogDamaged
-from respkv.log.snapshot import SnapshotName, all_names, snapshot_name
+from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, all_names, snapshot_name
 from respkv.log.spares import is_disk_full
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
@@ -28,7 +28,6 @@ from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.reclaimer import Reclaimer
 from respkv.replica.snapshots.repair import Repair
 from respkv.replica.snapshots.saved_states import (
-    INHERITED_INDEX,
     SavedStates,
     loading_state,
     snapshot_chunks,

@@ -12,7 +12,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.damage import LogDamaged
-from respkv.log.snapshot import SnapshotName, checkpoints, read_snapshot, snapshots
+from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.log.spares import is_disk_full
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots.export import DAMAGED, exporting
@@ -24,7 +24,6 @@ from respkv.storage.volume import FileSet
 
 logger = logging.getLogger("respkv")
 
-INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 IN_PROCESS_BYTES: Final = 4 << 20  # exporting a smaller checkpoint costs less than a process does
 
 

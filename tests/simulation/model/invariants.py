@@ -11,9 +11,9 @@ from respkv.entry import Entry
 from respkv.keyspace.slots import SLOTS
 from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
+from respkv.log.snapshot import INHERITED_INDEX
 from respkv.replica.core.reads import LEASE_MS
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.saved_states import INHERITED_INDEX
 from respkv.simulation.violation import Violation
 from tests.simulation.model.saved_states import Replay
 from tests.simulation.model.watched_replica import WatchedReplica
