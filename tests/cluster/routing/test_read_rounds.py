@@ -57,6 +57,7 @@ def test_a_restarted_follower_ignores_the_read_index_of_its_last_process() -> No
         late = [each for each in sent if isinstance(each, Message) and each.kind == COMMITTED][-1]
         follower.kill()
         nodes.start(follower)
+        nodes.advance(1)  # until its log clock is set, its reads go through the log
         nodes.cut(follower)
         assert leader.call("SET", "key", "new") == b"OK"
         reader = follower.raw_client()

@@ -86,6 +86,7 @@ def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) 
         node.resume()
         nodes.advance(0.01)
         nodes.heal()
+        nodes.advance(1)  # a follower sends its batches again
         for client, unit in clients:
             reply = str([client.reply() for _ in unit.split(";")][-1])
             assert NOT_CONFIRMED in reply or reply.startswith(("closed", "MOVED")), (unit, reply)
