@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from respkv.buffers import COPIED_BYTES_MAX
 from respkv.cluster.rpc import CALL_KINDS, RpcMessage
 from respkv.consensus.messages import APPEND, HEARTBEAT, KIND_NAMES, Message
 from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
@@ -18,8 +19,9 @@ from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 
 numbers = st.integers(0, (1 << 64) - 1)
 partitions = st.integers(0, (1 << 32) - 1)
+payloads = st.binary(max_size=50) | st.just(b"x" * (COPIED_BYTES_MAX + 1))
 entries = st.builds(
-    Entry, numbers, numbers, numbers, st.binary(max_size=50), st.integers(0, 255),
+    Entry, numbers, numbers, numbers, payloads, st.integers(0, 255),
     st.integers(0, (1 << 16) - 1),
 )  # fmt: skip
 raft_messages = st.builds(

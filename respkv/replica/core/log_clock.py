@@ -69,8 +69,9 @@ class LogClock:
             behind_tenths = 10 * behind_ms - tenths_ms % 10
             if abs(behind_tenths) <= 10 * SLEW_MAX_MS or not self._has_offsets():
                 tenths_ms += max(-elapsed_ms, min(elapsed_ms, behind_tenths))
+            if tenths_ms // 10 != self._tenths_ms // 10 + elapsed_ms:
+                self._persist_origin(tenths_ms // 10)
             self._tenths_ms = tenths_ms
-            self._persist_origin(tenths_ms // 10)
         return self._tenths_ms // 10
 
     def follow(self, keyspace: Keyspace, is_current: bool) -> None:
