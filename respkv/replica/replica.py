@@ -636,7 +636,7 @@ class Replica(WritePath):
         halves = self.keyspace.split.halves
         if halves is not None and any([each.is_backlogged() for each in halves.records()]):
             return True
-        return self.keyspace.database.cache.table.records.is_backlogged()  # all tables share them
+        return self.store.records.is_backlogged()
 
     def _needs_probe(self, entry: Entry) -> bool:
         """A leader has probed its own commands before it logged them."""
