@@ -184,12 +184,14 @@ def _dispatch(arguments: list[str]) -> int:
 
         print(f"respkv: {unknown_command(command, COMMANDS, 'respkv')}", file=sys.stderr)
         return 2
-    if command == "server":
-        gc.disable()  # the server schedules its own collections, and loads faster this way
-    elif command in ("backup", "restore", "import", "export"):
+    if command in ("backup", "restore", "import", "export"):
         _interrupt_on_termination()
     module, function = _ENTRY_POINTS[command].split(":")
+    gc.disable()  # scanning the modules would take a quarter of the start, and delay the exit
     run = getattr(import_module(f"respkv.cli.{module}"), function)
+    gc.freeze()
+    if command not in ("server", "http"):  # these load more, and then start their own collections
+        gc.enable()
     status: int = run(command, rest) if module == "probe" else run(rest)
     return status
 

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import gc
 import json
 import os
 import signal
@@ -110,6 +111,8 @@ def http(arguments: list[str]) -> int:
     config.load()
     config.ssl = certificates.https
     server = AnnouncingServer(config)
+    gc.freeze()
+    gc.enable()
     try:
         with contextlib.suppress(KeyboardInterrupt):
             server.run()
