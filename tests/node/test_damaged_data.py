@@ -1,5 +1,6 @@
 """A standalone server with damaged data files."""
 
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -50,10 +51,12 @@ def test_the_server_names_the_file_and_skips_no_write(server: ServerProcess) -> 
 def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) -> None:
     assert server.ask(b"SETRANGE large 9000000 end") == b":9000003\r\n"
     assert server.ask(b"SAVE") == b"+OK\r\n"
+    server.process.send_signal(signal.SIGSTOP)  # or a repair could end before the damage does
     overwrite(server, b"<value>", b"<VALUE>")
     for pattern in ("index-*", "value-*", "records-*"):
         for path in server.directory.glob(pattern):
-            path.unlink()
+            path.unlink(missing_ok=True)
+    server.process.send_signal(signal.SIGCONT)
     server.wait(lambda: "partition 0 is repaired" in server.log_text())
     server.kill()
     server.start()
