@@ -256,6 +256,11 @@ class FaultyDisk:
         disk.used = sum(len(inode.content) for inode in disk._names.values())
         return disk
 
+    def durable_size(self, path: str) -> int:
+        """Return the size of a file in the `durable_image`; -1 if it is missing there."""
+        inode = self._durable_names.get(path)
+        return -1 if inode is None else len(inode.durable)
+
     def _successor(self) -> "FaultyDisk":
         disk = FaultyDisk(self.rng, capacity=self.capacity)
         disk.used = self.used

@@ -21,7 +21,7 @@ end
 return 0
 """
 ENDLESS = """
-local filler = string.rep('x', 4000)
+local filler = string.rep('x', 40000)
 redis.call('set', KEYS[1], 0)
 while true do redis.call('incr', KEYS[1]) redis.call('set', 'filler', filler) end
 """

@@ -14,7 +14,7 @@ from respkv.entry import Entry
 from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
 from respkv.replica.apply.replay import apply_entry
 from respkv.scripts.preemption import Run
 from respkv.semantics import SEMANTICS
@@ -181,7 +181,7 @@ class Ours:
             return encode(self._run_script(command, argv), resp)
         keyspace.context.applying = bool(command.flags & WRITE)
         keyspace.context.may_block = False  # there is no client to block
-        before = state_digest(keyspace) if self._proves and keyspace.size() < 100 else b""
+        before = _state(keyspace) if self._proves and keyspace.size() < 100 else []
         expired = keyspace.local.stats.expired
         try:
             reply = command.handler(keyspace, argv)
@@ -189,7 +189,7 @@ class Ours:
             if (
                 before and keyspace.local.stats.expired == expired
             ):  # looking up an expired key removes it
-                assert state_digest(keyspace) == before, f"{argv} failed and changed the keyspace"
+                assert _state(keyspace) == before, f"{argv} failed and changed the keyspace"
             reply = error
         assert keyspace.db_index == self._db, f"{argv} left another database selected"
         keyspace.context.applying = False
@@ -210,12 +210,12 @@ class Ours:
         return run.result
 
     def check_replicas(self) -> None:
-        """Check that the leader, the follower and a snapshot of the follower have equal digests."""
-        digest = state_digest(self.keyspace)
+        """Check that the leader, the follower and a snapshot of the follower have equal states."""
+        state = _state(self.keyspace)
         self._follower.begin_entry(1, self._index, self.keyspace.now_ms)
-        assert state_digest(self._follower) == digest
+        assert _state(self._follower) == state
         self._follower = _with_other_options(load_state(list(dump_state(self._follower))))
-        assert state_digest(self._follower) == digest
+        assert _state(self._follower) == state
 
     def _run_script(self, command: Command, argv: Argv) -> Reply:
         """Run a script as a leader does: once, replicating its effects to the follower."""
@@ -262,6 +262,11 @@ class Ours:
         self.keyspace.node.semantics = self.semantics
         self.keyspace.context.position = 1  # as on the follower, whose entry begins with a SELECT
         self.keyspace.select(self._db)
+
+
+def _state(keyspace: Keyspace) -> list[bytes]:
+    """Return all that the digest covers: comparing it is much faster than hashing it."""
+    return list(state_digest_chunks(keyspace))
 
 
 def _with_other_options(keyspace: Keyspace) -> Keyspace:

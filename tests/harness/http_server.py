@@ -1,16 +1,18 @@
 """A `respkv http` process for tests, with helpers to send it requests."""
 
 import json
+import os
 import sys
 import urllib.error
 import urllib.request
+from pathlib import Path
 from typing import Any
 
 import httpx
 
 from tests.harness.dev_cluster import environment
 from tests.harness.ports import listening_port
-from tests.harness.process import Process
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
@@ -25,13 +27,13 @@ class HttpServer(Process):
         self._options = options
 
     def start(self) -> None:
-        self.spawn(
-            [
-                sys.executable, "-m", "respkv", "http", "--port", str(self.port),
-                "--node", f"127.0.0.1:{self._node_port}", *self._options,
-            ],
-            env=environment(),
-        )  # fmt: skip
+        place = "--port", str(self.port), "--node", f"127.0.0.1:{self._node_port}"
+        arguments, forks = ["respkv", "http", *place, *self._options], ServerProcess.fork_servers
+        output = Path(f"/proc/{os.getpid()}/fd/2")  # a file while pytest captures it
+        if forks is not None and forks.can_run("respkv") and output.is_file():
+            self.process = forks.run(0, arguments, output)
+        else:
+            self.spawn([sys.executable, "-m", *arguments], env=environment())
         self.wait(self._is_live)
 
     def _is_live(self) -> bool:
@@ -71,7 +73,8 @@ class HttpServer(Process):
 
     def client(self) -> httpx.Client:
         """Return an httpx client with this server as its base URL."""
-        return httpx.Client(base_url=self.address, timeout=WAIT_TIMEOUT_SECONDS)
+        # Plain HTTP: loading the certificate authorities would only take time.
+        return httpx.Client(base_url=self.address, timeout=WAIT_TIMEOUT_SECONDS, verify=False)
 
 
 def value_of(response: httpx.Response) -> Any:

@@ -3,6 +3,8 @@
 import contextlib
 import sys
 from collections.abc import Iterator
+from functools import lru_cache
+from types import ModuleType
 
 from respkv.commands.geo import query
 from respkv.wire import streamed_reply
@@ -25,8 +27,12 @@ def lowered_threshold(lowered: bool) -> Iterator[None]:
 
 def _set_threshold(items: int) -> None:
     """Set the threshold to `items`; 0 restores the product's values."""
-    for path, module in list(sys.modules.items()):
-        if path.startswith("respkv."):
-            for name, usual in _NAMES.items():
-                if name in vars(module):  # a failing `hasattr` is slow
-                    setattr(module, name, items or usual)
+    for module, name in _places(len(sys.modules)):
+        setattr(module, name, items or _NAMES[name])
+
+
+@lru_cache(1)
+def _places(_imported: int) -> list[tuple[ModuleType, str]]:
+    """Return where the thresholds are; searched again after each import."""
+    modules = [module for path, module in list(sys.modules.items()) if path.startswith("respkv.")]
+    return [(module, name) for module in modules for name in _NAMES if name in vars(module)]

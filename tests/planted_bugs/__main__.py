@@ -37,10 +37,20 @@ def plant(bug: PlantedBug, copy: Path) -> None:
     """Copy the source and the tests, with their cached bytecode, and apply the bug to the copy."""
     ignored = shutil.ignore_patterns("*.so", "node_modules")
     for name in ("respkv", "tests"):
-        shutil.copytree(ROOT / name, copy / name, ignore=ignored)
+        shutil.copytree(ROOT / name, copy / name, ignore=ignored, copy_function=_link)
     shutil.copy(ROOT / "pyproject.toml", copy)  # pytest's settings: asyncio mode and timeout
     for file, source in bug.patched_sources().items():
+        (copy / "respkv" / file).unlink()  # it may be a link to the original
         (copy / "respkv" / file).write_text(source)
+
+
+def _link(source: str, destination: str) -> None:
+    try:
+        os.link(source, destination)
+    except FileNotFoundError:
+        pass  # a temporary file of another process, which was writing bytecode
+    except OSError:
+        shutil.copy2(source, destination)
 
 
 def run_python(copy: str, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -19,13 +19,15 @@ PROGRAMS = (
 )
 # Each has its own hash seed, which must differ among three replicas, and after a restart.
 FORK_SERVERS = 4
+HTTP_MODULES = ("respkv.cli.http", "uvicorn", "respkv.http.app")  # `respkv http` has one of its own
 _PR_SET_CHILD_SUBREAPER = 36
 
 _FORK_SERVER = """
 import gc
 gc.disable()
 import json, os, runpy, sys
-import respkv.cli.server
+for module in sys.argv[1:]:
+    __import__(module)
 
 while request := sys.stdin.readline():
     if os.fork():
@@ -77,10 +79,13 @@ class ForkServers:
     def run(self, number: int, arguments: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
         """Start `python -m ARGUMENTS` in a new session; `number` selects the hash seed."""
         prctl = ctypes.CDLL(None).prctl
+        is_http = list(arguments[:2]) == ["respkv", "http"]
+        number = FORK_SERVERS if is_http else number % FORK_SERVERS
+        modules = HTTP_MODULES if is_http else ["respkv.cli.server"]
         log.touch()
         with self._lock:
-            server = self._running.pop(number % FORK_SERVERS, None) or subprocess.Popen(
-                [sys.executable, "-c", _FORK_SERVER],
+            server = self._running.pop(number, None) or subprocess.Popen(
+                [sys.executable, "-c", _FORK_SERVER, *modules],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 env={**os.environ, "PYTHONPATH": str(Path.cwd())},
@@ -96,7 +101,7 @@ class ForkServers:
             finally:
                 prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(0))
             assert adopted, "the fork server has exited: see its error output"
-            self._running[number % FORK_SERVERS] = server
+            self._running[number] = server
         return _Adopted(arguments, int(pid))
 
     def close(self) -> None:

@@ -26,6 +26,7 @@ The last three are written only where needed, so other dumps keep their old form
 database follow the order of its keys; deadlines follow the order of their buckets.
 """
 
+import sys
 from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 from itertools import islice
@@ -70,10 +71,11 @@ class Digest:
         return self._hash.digest()
 
 
-def header(now_ms: int, databases: int, counters: list[int]) -> bytes:
+def header(now_ms: int, databases: int, counters: memoryview) -> bytes:
     """Return the first chunk."""
     count = len(counters)
-    return _HEADER.pack(b"H", VERSION, now_ms, databases, count) + pack(f"<{count}Q", *counters)
+    packed = counters.tobytes() if sys.byteorder == "little" else pack(f"<{count}Q", *counters)
+    return _HEADER.pack(b"H", VERSION, now_ms, databases, count) + packed
 
 
 def read_header(chunk: bytes) -> tuple[int, int, list[int]]:

@@ -32,7 +32,8 @@ def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     yield from first_chunks(keyspace)
     hashes = StringHasher()
     for db, database in enumerate(keyspace.databases):
-        yield from chunk_format.digest_chunks(db, database, hashes)
+        if database.size() or database.deadlines.count:
+            yield from chunk_format.digest_chunks(db, database, hashes)
 
 
 def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
@@ -72,7 +73,9 @@ def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack) -> Iterator[bytes]:
 
 
 def _header(keyspace: Keyspace) -> bytes:
-    return chunk_format.header(keyspace.now_ms, len(keyspace.databases), list(keyspace.counters))
+    return chunk_format.header(
+        keyspace.now_ms, len(keyspace.databases), memoryview(keyspace.counters)
+    )
 
 
 def load_state(chunks: Iterable[bytes], backing: Backing | None = None) -> Keyspace:

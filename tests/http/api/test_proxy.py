@@ -1,13 +1,11 @@
 """The API and Swagger UI behind nginx, under a path prefix."""
 
-import shutil
-
 import httpx
 import pytest
-from playwright.sync_api import sync_playwright
 
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.http.api.conftest import ADMIN
+from tests.http.dashboard.browser import chromium
 from tests.http.nginx import Nginx
 
 pytestmark = pytest.mark.ecosystem
@@ -48,8 +46,7 @@ def test_only_the_proxys_own_pages_can_write(http):
 
 
 def test_swagger_sends_requests_through_the_proxy(proxy):
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+    with chromium() as browser:
         page = browser.new_page(
             ignore_https_errors=True, http_credentials={"username": ADMIN[0], "password": ADMIN[1]}
         )

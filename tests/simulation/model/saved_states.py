@@ -71,7 +71,7 @@ def _content(keyspace: Keyspace, slots: range) -> bytes:
 
 def check_durable(node: Machine, partition: int, index: int) -> None:
     """Check that a power loss would keep all files of the written checkpoints, and count them."""
-    volume, image = node.storage.volume, node.disk.durable_image()
+    volume = node.storage.volume
     for state in checkpoints(node.disk, DIRECTORY, partition):
         if state.index <= index:  # the log still begins after an earlier one
             manifest = read_manifest(volume, state.checkpoint)
@@ -79,9 +79,8 @@ def check_durable(node: Machine, partition: int, index: int) -> None:
             node.world.count("checkpoints with attachments", bool(manifest.attachments))
             sizes = {name: fields[1] for name, fields in manifest.records.items()}
             sizes.update({state.checkpoint: 1, **manifest.indexes, **manifest.attachments})
-            names = image.names(DIRECTORY)
             for name, size in sizes.items():
-                if name not in names or image.open(volume.path(name)).size() < size:
+                if node.disk.durable_size(volume.path(name)) < size:
                     raise Violation(f"{name} of {state.checkpoint} is not durable on {node.id}")
 
 
