@@ -235,8 +235,11 @@ class Replica(WritePath):
 
     def _continue_proposing(self) -> None:
         has_waiting = self.proposals.has_unproposed or len(self.proposals.current.items) > 0
-        if has_waiting and self._may_speculate() and not self.log_writer.syncing:
-            self.log_writer.touch(self)
+        if has_waiting and self._may_speculate():
+            if self.log_writer.syncing:  # perhaps since `flush`, and for another partition
+                self.log_writer.touch_when_synced(self)
+            else:
+                self.log_writer.touch(self)
         if (
             self._forwarder is not None
             and not self._forwarder.window.is_full
