@@ -15,7 +15,7 @@ BUGS = [
     PlantedBug(
         "conditional command is a stale read",
         "node/acl/conditional.py",
-        [("if client.reads_followers and not flags & WRITE:", "if False:")],
+        [("if client.reads_followers and flags & (WRITE | MAY_STORE) != WRITE:", "if False:")],
         test=_MISSED + "[follower]",
     ),
     PlantedBug(

@@ -13,6 +13,7 @@ from respkv.commands.common.blocking import may_wait
 from respkv.commands.table import (
     BLOCKING,
     CONNECTION,
+    MAY_STORE,
     MOVABLE_KEYS,
     SCRIPT,
     TABLE,
@@ -63,8 +64,8 @@ class ConditionalCommands:
 def is_checked_by_replica(client: Session, command: Command, argvs: list[Argv]) -> bool:
     """Return whether a run has no effect until a current replica has checked its principal."""
     flags = command.flags
-    if client.reads_followers and not flags & WRITE:
-        return False
+    if client.reads_followers and flags & (WRITE | MAY_STORE) != WRITE:
+        return False  # it may be a stale read
     if flags & CONNECTION:
         if command.name == b"EXEC":
             return _has_data_commands_only(client)

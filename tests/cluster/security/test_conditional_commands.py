@@ -72,15 +72,16 @@ def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) 
     local = ["PUBLISH a b", "EXEC", f"EVALSHA {SHA} 0", "DBSIZE"]
     with three_nodes(place) as nodes:
         node, other, key = prepare(nodes, place)
-        clients = [(as_bob(node), unit) for unit in ("GET KEY", *UNITS, *local)]
-        assert clients[0][0]("READONLY") == b"OK"
+        assert InlineClient(node)("ACL SETUSER bob ~*") == b"OK"  # else SORT takes the checked path
+        clients = [(as_bob(node), unit) for unit in ("GET KEY", "SORT KEY", *UNITS, *local)]
+        assert [client("READONLY") for client, _ in clients[:2]] == [b"OK"] * 2
         assert clients[-3][0].pipeline("MULTI", "PUBLISH a b") == [b"OK", b"QUEUED"]
         nodes.cut(node)
         node.pause()
         nodes.advance(2)
         admin = InlineClient(other)
         assert admin.until_run("ACL DELUSER bob") == 1
-        assert admin("ACL SETUSER bob on >new ~key* &* +@all") == b"OK"
+        assert admin("ACL SETUSER bob on >new ~* &* +@all") == b"OK"
         for client, unit in clients:
             client.send_all(*unit.replace("KEY", key).split(";"))
         node.resume()
