@@ -34,8 +34,37 @@ jobs:
           name: ${{ matrix.python }}-${{ matrix.arch }}
           path: ${{ strategy.job-index == 0 && 'dist/*' || 'dist/*.whl' }} # one sdist
 
+  wheel-tests:
+    needs: wheel
+    strategy:
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14"]
+        arch: [x86_64, aarch64]
+    runs-on: ${{ matrix.arch == 'aarch64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
+    timeout-minutes: 60
+    container:
+      image: python:${{ matrix.python }}-bookworm
+      options: --init # reaps the orphans of killed servers
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the released versions are taken from the history
+          persist-credentials: false
+      - uses: actions/download-artifact@v6
+        with:
+          name: ${{ matrix.python }}-${{ matrix.arch }}
+          path: dist
+      - run: chown -R root . # git refuses a clone that another user owns
+      - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt "$(echo dist/*.whl)[test]"
+      - run: |
+          wheel=$PWD/.venv/bin/python3 # this interpreter name selects the installed build
+          .venv/bin/python -m tests.compare_builds
+          .venv/bin/python -m tests.compare_calls "$wheel"
+          RESPKV_SERVER_PYTHON=$wheel .venv/bin/python -m pytest -q -n auto
+          RESPKV_SERVER_PYTHON=$wheel .venv/bin/python -m tests.tiers system
+
   image:
-    needs: [checks, wheel]
+    needs: [checks, wheel-tests]
     strategy:
       matrix:
         arch: [x86_64, aarch64]

@@ -1,39 +1,47 @@
 """The build backend: setuptools, plus mypyc for the modules on the request path.
 
 Without a C compiler and Python's headers, or with RESPKV_COMPILE=0, the wheel is pure Python. With
-RESPKV_COMPILE=1 a failed compilation is an error. The backend has its own folder so that the
-project's top level needs no setup.py.
+RESPKV_COMPILE=1 a failed compilation is an error. RESPKV_COMPILE=pgo also adds profile-guided
+optimization. The backend has its own folder so that the project's top level needs no setup.py.
 """
 
 import os
 import shutil
 import sys
 import sysconfig
+import tomllib
+from pathlib import Path
 
+from library_cache import CACHE
 from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403  (PEP 517 hooks)
 
 COMPILE_SETTING = os.environ.get("RESPKV_COMPILE", "")
+MUST_COMPILE = COMPILE_SETTING in ("1", "pgo")
 HEADER = os.path.join(sysconfig.get_path("include"), "Python.h")
 
 
 def _compiles():  # type: ignore[no-untyped-def]
     compiler = os.environ.get("CC", "cc").split()[0]
     return COMPILE_SETTING != "0" and (
-        COMPILE_SETTING == "1" or bool(shutil.which(compiler) and os.path.exists(HEADER))
+        MUST_COMPILE or bool(shutil.which(compiler) and os.path.exists(HEADER))
     )
 
 
 def get_requires_for_build_wheel(config_settings=None):  # type: ignore[no-untyped-def]
-    """Require mypy only for a compiled build. `library.py` relies on the C files of this mypyc."""
-    return ["mypy>=2.5,<2.6"] if _compiles() else []
+    """Require mypy only for a compiled build. `optimization.py` relies on this mypyc's C files."""
+    required = ["mypy>=2.5,<2.6"] if _compiles() else []
+    if COMPILE_SETTING == "pgo":  # the training runs servers
+        with open("pyproject.toml", "rb") as file:
+            required += tomllib.load(file)["project"]["dependencies"]
+    return required
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):  # type: ignore[no-untyped-def]
     """Build a wheel, compiled if possible."""
 
     def build():  # type: ignore[no-untyped-def]
-        shutil.rmtree("build", ignore_errors=True)  # stale output would restore deleted modules
+        _remove_output()
         return build_meta.build_wheel(wheel_directory, config_settings, metadata_directory)
 
     if not _compiles():
@@ -41,9 +49,18 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     from library import with_library
 
     try:
-        return with_library(build)
+        return with_library(build, with_profile=COMPILE_SETTING == "pgo")
     except (Exception, SystemExit) as error:
-        if COMPILE_SETTING == "1":
+        if MUST_COMPILE:
             raise
         print(f"not compiled, so respkv will be slower: {error}", file=sys.stderr)
         return build()
+
+
+def _remove_output() -> None:
+    """Empty `build`, except for the cache: stale output would restore deleted modules."""
+    for path in Path("build").glob("*"):
+        if not path.is_dir():
+            path.unlink()
+        elif path != CACHE:
+            shutil.rmtree(path, ignore_errors=True)

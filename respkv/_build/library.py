@@ -6,55 +6,105 @@ one. A single library loads faster, and takes a third of the time to build.
 
 import gc
 import os
-import re
+import shutil
+import subprocess
+import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from importlib.metadata import version
 from pathlib import Path
 
 import setuptools
-from hot_modules import EACH_COMMAND, files_of, hot_modules
-from mypyc.build import mypycify
+from hot_modules import hot_modules
+from library_cache import build_cached
+from optimization import read_functions, write_unity_files
 from setuptools.command.build_ext import build_ext
 
-# Float results are replicated state, so fused multiply-add is disabled: it would make them differ
-# between processors.
-FLAGS = ("-g0", "-w", "-pipe", "-fno-plt", "-ffp-contract=off", "-fvisibility=hidden")
-LEVELS = {"command": "-O1", "other": "-Og"}  # -O2 is no faster
-FILES = 2  # per optimization level
-# mypyc's runtime, used by every command
-RUNTIME = ("bytearray_extra_ops.c", "bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")
-TOP_LEVEL = re.compile(
-    r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE
-)  # long, and runs once
-# The runtime's functions for one byte of a bytearray, whose calls cost more than their work
-BYTE_ACCESS = re.compile(r"^\w+ CPyByteArray_[GS]etItem\(.*\)", re.MULTILINE)
+FLAGS = (
+    *("-g0", "-pipe", "-DNDEBUG", "-fwrapv", "-fno-plt", "-fvisibility=hidden"),
+    "-fno-strict-aliasing",  # mypyc accesses an object through the structs of its base classes too
+    # Float results are replicated state, and fused multiply-add would make them differ between
+    # processors.
+    "-ffp-contract=off",
+)
+# Without a profile: the code layout and inlining of -O2, but not the slowest passes of -O1.
+GCC_FLAGS = (
+    *("-w", "-O1", "-finline-small-functions", "-foptimize-sibling-calls", "-freorder-functions"),
+    *("-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition"),
+    *("-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-dse", "-fno-ipa-modref"),
+    "-ftrack-macro-expansion=0",
+)
+CLANG_FLAGS = ("-w", "-O1")
+GENERATE_PROFILE = (
+    *("-w", "-O2", "-fprofile-generate"),
+    # These slow passes run after the counters are placed, so the profile fits without them.
+    *("-fno-gcse", "-fno-schedule-insns2", "-fno-tree-vectorize", "-fno-tree-pre"),
+    *("-fno-code-hoisting", "-fno-tree-dominator-opts", "-fno-dse"),
+)
+USE_PROFILE = (
+    *("-O2", "-fprofile-use", "-fprofile-correction", "-Werror=missing-profile", "-Wno-unused"),
+    # Without these, code that the training ran rarely or never would be optimized for size.
+    *("-fprofile-partial-training", "--param=hot-bb-count-fraction=1000000"),
+)
 
 
 class BuildLibrary(build_ext):
-    """A `build_ext` that compiles one file per core in parallel."""
+    """Builds the library, unless it is cached."""
 
-    def build_extensions(self):  # type: ignore[no-untyped-def]
+    def build_extension(self, extension):
         """Build the only extension."""
-        compile_some = self.compiler.compile
+        target = Path(self.get_ext_fullpath(extension.name))
+        target.parent.mkdir(parents=True, exist_ok=True)
+        self._build(target)
 
-        def compile_all(sources, extra_postargs, **options):  # type: ignore[no-untyped-def]
-            def compile_one(source):  # type: ignore[no-untyped-def]
-                level = LEVELS[os.path.basename(source).rstrip("0123456789.c")]
-                return compile_some([source], extra_postargs=[*extra_postargs, level], **options)
+    def _build(self, target):
+        tools = [version("mypy"), self._compiler_version(), *self.compiler.compiler_so]
+        tools += self.compiler.linker_so
+        flags = CLANG_FLAGS if "clang" in self._compiler_version() else GCC_FLAGS
+        build_cached(target, tools, lambda: self._compile(_generate(), target, *flags))
 
-            with ThreadPoolExecutor(os.cpu_count()) as pool:
-                return [made for each in pool.map(compile_one, sources) for made in each]
+    def _compiler_version(self):
+        return subprocess.check_output([*self.compiler.compiler_so, "--version"], text=True)
 
-        self.compiler.compile = compile_all
-        super().build_extensions()
+    def _compile(self, extension, target, *flags):
+        def compile_one(source):
+            return self.compiler.compile(
+                [source], include_dirs=extension.include_dirs, extra_postargs=[*FLAGS, *flags]
+            )[0]
+
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
+            objects = list(pool.map(compile_one, extension.sources))
+        self.compiler.link_shared_object(
+            objects, str(target), libraries=self.get_libraries(extension), extra_postargs=[*flags]
+        )
 
 
-def with_library(build):  # type: ignore[no-untyped-def]
+class BuildWithProfile(BuildLibrary):
+    """Builds the library with gcc's profile-guided optimization."""
+
+    def _build(self, target):
+        if "clang" in self._compiler_version():
+            sys.exit("RESPKV_COMPILE=pgo needs gcc 10 or later: set CC=gcc, or RESPKV_COMPILE=1")
+        if not os.path.isdir("bench/training"):
+            sys.exit("RESPKV_COMPILE=pgo needs the workloads in bench/: build from a clone")
+        extension = _generate(with_profile=True)
+        with tempfile.TemporaryDirectory() as copy:
+            for package in ("respkv", "bench", "tests/harness"):
+                shutil.copytree(package, Path(copy, package))
+            Path(copy, "tests/__init__.py").touch()
+            self._compile(extension, Path(copy, "respkv", target.name), *GENERATE_PROFILE)
+            subprocess.run([sys.executable, "-m", "bench.training"], cwd=copy, check=True)
+        self._compile(extension, target, *USE_PROFILE)
+
+
+def with_library(build, with_profile):
     """Call `build` with the library registered as an extension module."""
     plain_setup = setuptools.setup
 
-    def setup(**arguments):  # type: ignore[no-untyped-def]
-        commands = {"build_ext": BuildLibrary}
-        return plain_setup(**arguments, ext_modules=[_library()], cmdclass=commands)
+    def setup(**arguments):
+        library = setuptools.Extension("respkv.respkv__mypyc", sources=[])
+        commands = {"build_ext": BuildWithProfile if with_profile else BuildLibrary}
+        return plain_setup(**arguments, ext_modules=[library], cmdclass=commands)
 
     # Without a setup.py setuptools runs `import setuptools; setuptools.setup()`.
     setuptools.setup = setup
@@ -64,47 +114,16 @@ def with_library(build):  # type: ignore[no-untyped-def]
         setuptools.setup = plain_setup
 
 
-def _library():  # type: ignore[no-untyped-def]
-    # The build environment lacks the dependencies; types are checked separately, with them.
-    options = ["--config-file=", "--ignore-missing-imports", "--follow-imports=silent"]
-    options.append(f"--cache-dir={os.devnull}")
+def _generate(with_profile=False):
+    """Run mypyc; return an extension with the C files and their include directories."""
     gc.disable()  # collecting mypy's objects takes seconds, also at exit
+    from mypyc.build import mypycify
+
+    # The library must not depend on what is installed. Types are checked separately, with the
+    # dependencies.
+    options = ["--config-file=", "--no-site-packages", "--ignore-missing-imports"]
+    options += ["--follow-imports=silent", f"--cache-dir={os.devnull}"]
     extension, *_ = mypycify([*options, *hot_modules()], multi_file=True, group_name="respkv")
     gc.freeze()
-    extension.name = "respkv." + extension.name
-    extension.extra_compile_args = list(FLAGS)
-    extension.include_dirs.append("build")
-    extension.sources = _joined(extension.sources)
+    extension.sources = write_unity_files(extension.sources, read_functions(with_profile))
     return extension
-
-
-def _joined(sources):  # type: ignore[no-untyped-def]
-    """Group the C sources into a few unity build files of similar size per optimization level."""
-    each_command = {
-        f"__native_{file.removesuffix('.py').replace('/', '___')}.c"
-        for file in files_of(EACH_COMMAND)
-    }.union(RUNTIME)
-    files = {f"build/{level}{number}.c": "" for level in LEVELS for number in range(FILES)}
-    lengths = dict.fromkeys(files, 0)
-    codes = {source: Path(source).read_text(encoding="utf-8") for source in sources}
-    # A function can be inlined only within its own file.
-    together = {
-        source
-        for source in sources
-        if os.path.basename(source) in each_command and "CPyByteArray_SetItem" in codes[source]
-    }
-    for source in sorted(sources, key=lambda each: (each not in together, -len(codes[each]))):
-        level = "command" if os.path.basename(source) in each_command else "other"
-        target = min([file for file in files if level in file], key=lengths.__getitem__)
-        if source in together:
-            target = "build/command0.c"
-            for head in BYTE_ACCESS.findall(codes[source]):
-                files[target] += f"__attribute__((always_inline)) extern inline {head};\n"
-        for head in TOP_LEVEL.findall(codes[source]):
-            files[target] += f'__attribute__((optimize("O0"))) {head};\n'
-        files[target] += f'#include "{os.path.abspath(source)}"\n'
-        lengths[target] += os.path.getsize(source)
-    for path, text in files.items():
-        with open(path, "w") as file:
-            file.write(text)
-    return sorted(files, key=lengths.__getitem__, reverse=True)

@@ -1,0 +1,1 @@
+"""The training load, which tells the build what to optimize."""

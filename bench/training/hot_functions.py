@@ -1,0 +1,46 @@
+"""Lists the functions that the build optimizes fully, by tracing the training on the source."""
+
+import json
+import os
+import shutil
+import tempfile
+from collections import Counter
+from pathlib import Path
+
+from bench.training import line_counter
+from bench.training.servers import train
+from respkv._build.hot_modules import hot_modules
+from respkv._build.optimization import HOT_FUNCTIONS
+
+# How often a listed function runs in the training. Lower thresholds make the builds take longer.
+RUNS = 2_000
+RUNS_FOR_PGO = 100
+HEADER = """\
+# The functions that the build optimizes fully; those marked `pgo` only with RESPKV_COMPILE=pgo.
+# Edit this file by hand, or regenerate it: python -m bench.training.hot_functions
+"""
+COMPILED = [path.removesuffix(".py").replace("/", ".") for path in hot_modules()]
+
+
+def count_runs() -> Counter[str]:
+    """Run the training; return how often each function of the compiled modules ran."""
+    runs: Counter[str] = Counter()
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copy(line_counter.__file__, Path(folder, "sitecustomize.py"))
+        Path(folder, "settings").write_text(json.dumps([COMPILED, RUNS]))
+        os.environ["PYTHONPATH"] = os.pathsep.join([folder, os.getcwd()])
+        train(repeats=1)
+        for path in Path(folder).glob("*.json"):
+            runs.update(json.loads(path.read_text()))
+    return runs
+
+
+def write_list(runs: Counter[str]) -> None:
+    """Replace the stored list."""
+    names = sorted(name for name in runs if runs[name] >= RUNS_FOR_PGO)
+    lines = [f"{name}\n" if runs[name] >= RUNS else f"{name} pgo\n" for name in names]
+    HOT_FUNCTIONS.write_text(HEADER + "".join(lines))
+
+
+if __name__ == "__main__":
+    write_list(count_runs())
