@@ -12,7 +12,6 @@ import redis
 
 from tests.harness.reference_programs import NeedsMicromamba
 from tests.harness.wait import TimedOut
-from tests.tiers.independent import IndependentList
 
 # By precedence: a test with several markers belongs to the first. One without any is `default`.
 TIERS = {
@@ -68,9 +67,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="FILE",
         help="if all failures are timeouts that may be retried, list these tests in FILE, as JSON",
     )
-    parser.addoption(
-        "--leave-out", type=Path, metavar="FILE", help="deselect the tests that FILE lists by ID"
-    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -79,9 +75,6 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "recent_redis_py: left out by tests.tiers.oldest")
     if config.option.timed_out and not hasattr(config, "workerinput"):
         config.pluginmanager.register(TimeoutList(config.option.timed_out))
-    runs_tests = hasattr(config, "workerinput") or not config.getoption("numprocesses", None)
-    if runs_tests and (path := os.environ.pop("LIST_INDEPENDENT_TESTS", "")):
-        config.pluginmanager.register(IndependentList(Path(path)))
 
 
 def _selected_tier(config: pytest.Config) -> str:
@@ -100,8 +93,6 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before `-m` looks at the markers
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = _selected_tier(config)
-    listed = config.option.leave_out
-    left_out = set(listed.read_text().splitlines() if listed else ())
     selected, others = [], []
     for item in items:
         # Since pytest 9.2 the cases of a schemathesis test share one ID, and xdist runs only one.
@@ -111,9 +102,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         assert tier == "system" or not item.nodeid.startswith(SLOW_SYSTEM_FILES), item.nodeid
         if tier != "default":
             item.add_marker(tier)
-        (selected if wanted in (tier, "all") and item.nodeid not in left_out else others).append(
-            item
-        )
+        (selected if wanted in (tier, "all") else others).append(item)
     config.hook.pytest_deselected(items=others)
     if wanted == "system":
         selected.sort(key=lambda item: not item.nodeid.startswith(LONGEST_TESTS))

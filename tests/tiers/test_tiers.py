@@ -42,18 +42,6 @@ def test_reference(redis_programs): pass
 @pytest.mark.ecosystem
 def test_ecosystem(redis_programs): pass
 """
-USES_DEPENDENCIES = """
-import socket, time
-from helper import dump
-@pytest.fixture(autouse=True)
-def slow(): time.sleep(0.03)
-@pytest.fixture(scope="module")
-def connected(): socket.socket().close()
-def test_plain(): pass
-def test_helper(): dump()
-def test_first(connected): pass
-def test_second(connected): pass
-"""
 
 
 def run(folder: Path, tests: str, *command: str, ci: str = "true") -> tuple[int, str]:
@@ -97,20 +85,6 @@ def test_an_unlisted_skip_fails_in_ci(tmp_path: Path, tests: str) -> None:
     code, output = run(tmp_path, tests, "pytest")
     assert code != 0
     assert "ALLOWED_SKIPS" in output
-
-
-def test_only_tests_that_use_no_dependency_are_left_out(tmp_path: Path, monkeypatch) -> None:
-    (tmp_path / "conftest.py").write_text(
-        "from tests.tiers import independent\nindependent.OWN_PACKAGES += ('test_it', 'helper')"
-    )
-    (tmp_path / "helper.py").write_text("import yaml\ndef dump(): yaml.dump(1)")
-    monkeypatch.setenv("LIST_INDEPENDENT_TESTS", "listed")
-    assert run(tmp_path, USES_DEPENDENCIES, "pytest")[0] == 0
-    assert (tmp_path / "listed").read_text() == "test_it.py::test_plain\n"
-    assert (
-        "3 passed, 1 deselected"
-        in run(tmp_path, USES_DEPENDENCIES, "pytest", "--leave-out=listed")[1]
-    )
 
 
 def test_a_skip_passes_outside_ci(tmp_path: Path) -> None:
