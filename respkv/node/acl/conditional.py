@@ -66,6 +66,8 @@ def is_checked_by_replica(client: Session, command: Command, argvs: list[Argv]) 
     flags = command.flags
     if client.reads_followers and flags & (WRITE | MAY_STORE) != WRITE:
         return False  # it may be a stale read
+    if may_outlast_pause(client, command, argvs):
+        return False
     if flags & CONNECTION:
         if command.name == b"EXEC":
             return _has_data_commands_only(client)
@@ -73,11 +75,13 @@ def is_checked_by_replica(client: Session, command: Command, argvs: list[Argv]) 
     if flags & SCRIPT:  # EVAL would cache its source; a script without keys may run on this node
         is_stored = is_evalsha(command) or is_function(command)
         return is_stored and all(argv[2] != b"0" for argv in argvs)
-    return (command.keys[0] != 0 or flags & MOVABLE_KEYS != 0) and not may_block(command, argvs)
+    return command.keys[0] != 0 or flags & MOVABLE_KEYS != 0
 
 
-def may_block(command: Command, argvs: list[Argv]) -> bool:
-    """Return whether a run may stay in flight through any number of ACL changes."""
+def may_outlast_pause(client: Session, command: Command, argvs: list[Argv]) -> bool:
+    """Return whether a run may stay in flight for longer than an ACL change waits for it."""
+    if command.flags & CONNECTION:  # each WATCH of a pipeline delays the rest by a round trip
+        return command.name == b"WATCH" and not client.is_answered
     return command.flags & BLOCKING != 0 and any(may_wait(command, argv) for argv in argvs)
 
 

@@ -25,7 +25,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
 from respkv.keyspace.positions.requests import unwrapped
-from respkv.node.acl.conditional import is_checked_by_replica, may_block
+from respkv.node.acl.conditional import is_checked_by_replica, may_outlast_pause
 from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
@@ -162,7 +162,7 @@ class Dispatcher(Session):
             self.acl_state == CURRENT
             and self.principal is self._conditional_principal
             and self.node.conditional.are_allowed()
-            and not may_block(command, argvs)
+            and not may_outlast_pause(self, command, argvs)
         )
 
     def _count(self, command: Command, calls: int) -> None:

@@ -99,7 +99,9 @@ def test_changes_to_other_users_refuse_no_command(place: str) -> None:
     with three_nodes(place) as nodes:
         node, other, key = prepare(nodes, place)
         bob, admin = as_bob(node), InlineClient(other)
-        lines = [f"WATCH {key}", f"INCR {key}"] * 30  # each write waits for its WATCH
+        assert bob(f"SETRANGE key{{{key}}} 2999999 x") == 3_000_000
+        copy = f"COPY key{{{key}}} key2{{{key}}}"  # by its cost, each waits for the one before
+        lines = [copy, f"INCR {key}"] * 30
         bob.send_all(*lines)
         changes = "ACL SETUSER eve on", "ACL DELUSER eve"
         admin.send_all(*changes)
@@ -107,6 +109,17 @@ def test_changes_to_other_users_refuse_no_command(place: str) -> None:
         for count in range(31, 61):
             assert bob(f"INCR {key}") == count
         assert [admin.reply() for _ in changes] == [b"OK", 1]
+
+
+def test_a_pipeline_of_many_round_trips_survives_a_change() -> None:
+    with three_nodes("cluster") as nodes:
+        node, other, key = prepare(nodes, "cluster")
+        bob = as_bob(node)
+        for peer in nodes.nodes:
+            nodes.delay(node, peer, 0.04)
+        bob.send_all(*[f"WATCH {key}", f"INCR {key}"] * 60)
+        assert InlineClient(other)("ACL SETUSER eve on") == b"OK"
+        assert [bob.reply() for _ in range(120)][1::2] == list(range(1, 61))
 
 
 def test_a_blocked_call_behind_a_write_survives_a_change_and_a_failover() -> None:
