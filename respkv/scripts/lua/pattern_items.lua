@@ -214,7 +214,7 @@ local function followers_of(items, position)
       if kind == "balance" then
         item = {kind = "single", class = quoted(item.opens), literal = item.opens}
       elseif kind == "again" and item.lead then
-        item = item.lead
+        item = {kind = "single", class = item.lead.class, literal = item.lead.literal, index = item.index}
       end
       if not item.class or #item.class > CLASS_BYTES_MAX or #followers == FOLLOWERS_MAX then
         return nil
@@ -273,7 +273,8 @@ end
 -- native matcher still tries the followers at each byte, which `retry_weight` accounts for.
 local function mark_certain(items)
   for position, item in ipairs(items) do
-    local followers = item.kind == "most" and #item.class <= UNIT_MAX and followers_of(items, position)
+    local is_repeated = item.kind == "most" or item.kind == "least" and item.class ~= "."
+    local followers = is_repeated and #item.class <= UNIT_MAX and followers_of(items, position)
     if followers then
       local is_certain, weight = true, 0
       for _, follower in ipairs(followers) do
@@ -331,5 +332,5 @@ end
 return {
   entry_of = entry_of, quoted = quoted, complain = complain, refuse = refuse, forget = forget, OWN = OWN,
   bytes_of = bytes_of, class_of = class_of, followers_of = followers_of, source_of = source_of, without = without,
-  ALL_BYTES = ALL_BYTES, CLASS_BYTES_MAX = CLASS_BYTES_MAX,
+  measure = measure, ALL_BYTES = ALL_BYTES, CLASS_BYTES_MAX = CLASS_BYTES_MAX,
 }

@@ -13,7 +13,8 @@ local bytes_of, class_of, complain, followers_of, without
 
 local CLASS_BYTES_MAX = items.CLASS_BYTES_MAX
 local SHORTCUT_BYTES = 96 -- of the text, in which `shortcut_of` looks for a match
-local SCAN_WORK_MAX = 1e8 -- bytes of the text times bytes of a class, beyond which runs are scanned in pieces
+local PROBED_MAX = 6 -- captures that `count_simple` checks
+local SCAN_WORK_MAX = 1e7 -- bytes of the text times bytes of a class, beyond which runs are scanned in pieces
 local SCAN_PIECE_MIN = 32
 local UNCHARGED = 32 -- native work that is about that of the instructions around it
 
@@ -116,7 +117,28 @@ function make.most(item, after, entry, followers)
   end
 end
 
+-- `.-` before a literal or a back reference: a plain search for its first byte is the fastest scan.
+local function up_to(follower, after)
+  local literal, index = follower.literal, follower.index
+  return function(at)
+    local needle = literal or sub(subject, starts[index], starts[index])
+    while true do
+      local place = find(subject, needle, at, true)
+      charge_bytes(((place or size) - at) / 16)
+      local found = place and after(place)
+      if found or not place then
+        return found
+      end
+      at = place + 1
+    end
+  end
+end
+
 function make.least(item, after, entry, followers)
+  local only = item.class == "." and followers and #followers == 1 and followers[1]
+  if only and only.kind == "single" and (only.literal or only.index) then
+    return up_to(only, after)
+  end
   local set, skipped = item.class ~= "." and set_of(item.class), skipped_class(item.class, followers)
   local run, weight = skipped and run_of(entry, skipped), skipped and #skipped / 4
   return function(at)
@@ -247,6 +269,26 @@ local function shortcut_of(entry)
   return is_lazy and shortcut
 end
 
+-- Returns a pattern that cannot backtrack, because it cannot fail: each required byte becomes an optional
+-- capture, as in "%s*[^;]*(;?)" for "%s*(.-);". If no capture is empty, it ends where the match does.
+local function probe_of(entry)
+  local probe, required = "", 0
+  for position, item in ipairs(entry.items) do
+    local text = items.source_of(item) or SIGNS[item.kind] and ""
+    if item.kind == "least" then
+      local skipped = skipped_class(item.class, followers_of(entry.items, position))
+      text = skipped and skipped .. "*"
+    elseif item.kind == "single" or item.some then
+      text, required = "(" .. item.class .. (item.some and "*)" or "?)"), required + 1
+    end
+    if not text then
+      return nil
+    end
+    probe = probe .. text
+  end
+  return required >= 1 and required <= PROBED_MAX and probe
+end
+
 local function compile(entry)
   local body = done
   entry.widest = 8 -- a shorter class is scanned no faster
@@ -315,9 +357,29 @@ local function find_in(text, window, from)
   return nil
 end
 
+-- Counts up to `most` matches from the start of a part of a text, for as long as they need no backtracking.
+-- Also returns the position after the last of them. The pattern is not anchored.
+local function count_simple(entry, piece, most)
+  if entry.counter == nil then
+    compile(entry)
+    local source = entry.shortcut and sub(entry.shortcut, 2) or entry.unit and probe_of(entry)
+    entry.counter = source and (entry.gap or "^") .. source or false
+  end
+  local counter, is_probe, count, at = entry.counter, not entry.shortcut, 0, 1
+  while counter and count < most do
+    local _, last, a, b, c, d, e, f = find(piece, counter, at)
+    if not last or last == #piece or is_probe and (a == "" or b == "" or c == "" or d == "" or e == "" or f == "") then
+      charge(#counter * #piece / 128)
+      break
+    end
+    count, at = count + 1, last + 1
+  end
+  return count, at
+end
+
 -- Releases the subject of an aborted search.
 local function forget()
   subject = nil
 end
 
-return {find = find_in, charge_bytes = charge_bytes, forget = forget}
+return {find = find_in, count_simple = count_simple, charge_bytes = charge_bytes, forget = forget}

@@ -5,6 +5,10 @@
 -- the same result as in the whole text. The window's `limit` is the last start for which that is certain,
 -- and the next window begins after it. Where a window would gain too little, pattern_matcher.lua searches.
 --
+-- `.-` fails only at the end of the text, so an attempt within the limit never backtracks across one. The
+-- work of the segments between them then adds up instead of multiplying. The limit of such a pattern is
+-- a start at which it matches, so that no search gets beyond it.
+--
 -- `charge(steps)` counts native work towards the next checkpoint. `items` and `matcher` are the results
 -- of pattern_items.lua and pattern_matcher.lua.
 
@@ -12,17 +16,19 @@ local charge, items, matcher = ...
 
 local find, gsub, match, rep, reverse, sub
   = string.find, string.gsub, string.match, string.rep, string.reverse, string.sub
-local floor, ipairs, max, min = math.floor, ipairs, math.max, math.min
+local floor, insert, ipairs, max, min = math.floor, table.insert, ipairs, math.max, math.min
 local charge_bytes = matcher.charge_bytes
 
 local LINEAR_WORK_MAX = 1e7 -- work of Lua's own matcher that grows as the text
 local OTHER_WORK_MAX = 3e5 -- or faster: about a millisecond, though such bounds are seldom near the truth
+local ANCHORED_WORK_MAX = 5e7 -- of an anchored pattern, should its last run be the whole text
 local UNCHARGED = 100 -- native work that is about that of the instructions around it
 local NEEDLE_MAX = 32 -- bytes that a plain search may compare at each place
 local WINDOW_WORK_MAX = 1e6 -- work in one window
 local CHECKPOINT_COST = 5000 -- a charge that causes a checkpoint
 local WINDOW_MIN = 64 -- bytes of the first window; each further one has twice as many
 local WINDOW_MAX = 16384
+local INSPECTED_MAX = 256 -- bytes of a window whose work is bounded by its contents
 -- Attempts after a window's limit can fail only because the text is cut, and take quadratic time to do
 -- so. More bytes than this also indicate long runs, at which the matcher in Lua is fast.
 local EXCESS_MAX = 24
@@ -51,9 +57,39 @@ local function work_of(entry, length)
   return work
 end
 
+local function longest_run(piece, class)
+  local longest, first, last = 0, find(piece, class .. "+")
+  local start = sub(class, 1, 1) == "[" and "%f" .. class or "%f[" .. class .. "]"
+  while first do
+    longest = last - first + 1
+    first, last = find(piece, start .. rep(class, longest + 1) .. "+", last + 2)
+  end
+  charge(#piece * #class / 2)
+  return longest
+end
+
+-- As `work_of`, for these bytes: a repetition has no more ways to end than its longest run allows.
+local function work_in(entry, piece)
+  local ways, scanned, runs = #piece + 1, 0, {}
+  for _, item in ipairs(entry.items) do
+    if item.kind == "most" or item.kind == "least" then
+      local run = runs[item.class] or longest_run(piece, item.class)
+      runs[item.class] = run
+      if item.certain then
+        scanned = max(scanned, run)
+      else
+        ways = ways * (run + 1)
+      end
+    elseif item.kind == "balance" or item.kind == "again" then
+      scanned = #piece
+    end
+  end
+  return ways * (entry.unit + entry.scans * (scanned + 1))
+end
+
 -- Returns what to charge if Lua's own matcher may try every place of `length` bytes; otherwise nothing.
 local function cost_of(entry, length)
-  if entry.unit then
+  if entry.unit and entry.unit * length <= ANCHORED_WORK_MAX then
     local work = work_of(entry, length)
     if entry.linear then
       return work <= LINEAR_WORK_MAX and work / 4 or nil
@@ -88,7 +124,8 @@ end
 local function before_lazy_run(class, rest)
   local step, last_match = before_run(class), "^.*()" .. rest
   return function(limit, piece, reversed)
-    return max(step(limit, piece, reversed), match(sub(piece, 1, limit - 1), last_match) or 0)
+    local before = step(limit, piece, reversed)
+    return before == limit and limit or max(before, match(sub(piece, 1, limit - 1), last_match) or 0)
   end
 end
 
@@ -129,9 +166,13 @@ local function step_of(item, rest)
   end
 end
 
+local function is_wildcard(item)
+  return item.kind == "least" and item.class == "."
+end
+
 local function steps_of(entry)
   local steps = {}
-  local rest = "" -- the later items without captures, while they are only classes
+  local rest = "" -- the later items of the segment without captures, while they are only classes
   for position = #entry.items, 1, -1 do
     local item = entry.items[position]
     if item.kind == "again" then -- reaches no further than the items of its capture would
@@ -147,41 +188,120 @@ local function steps_of(entry)
     else
       steps[#steps + 1] = step_of(item, rest)
     end
-    if item.kind ~= "open" and item.kind ~= "close" then
+    if is_wildcard(item) then
+      rest = ""
+    elseif item.kind ~= "open" and item.kind ~= "close" then
       local source = items.source_of(item)
       rest = rest and source and source .. rest
     end
+  end
+  if entry.segments and not entry.anchored then
+    steps[#steps + 1] = before_lazy_run(".", rest)
   end
   return steps
 end
 
 -- --- windows -----------------------------------------------------------------------------------------
 
+-- Splits a pattern at each `.-`, if it has one and consists only of classes and captures.
+local function segments_of(entry)
+  local segments = {{items = {}, anchored = entry.anchored}}
+  for _, item in ipairs(entry.items) do
+    if is_wildcard(item) then
+      segments[#segments + 1] = {items = {}}
+    elseif items.source_of(item) or item.kind == "open" or item.kind == "close" then
+      insert(segments[#segments].items, item)
+    else
+      return nil
+    end
+  end
+  for _, segment in ipairs(segments) do
+    items.measure(segment)
+  end
+  return segments[2] and segments
+end
+
+-- Returns the work in a window, by `work_of` and its size, or by `work_in` and its bytes.
+local function window_work(entry, bound, extent)
+  local segments, work = entry.segments, 0
+  if not segments then
+    return bound(entry, extent)
+  end
+  for position = 1, #segments do
+    work = work + bound(segments[position], extent)
+  end
+  return work
+end
+
 -- Adds to an entry what its windows need. `window_max` comes last, because a script may be aborted here.
 local function prepare(entry)
   local size = not entry.unit and 0 or entry.anchored and CHARGED_BYTES_MAX or WINDOW_MAX
-  while size >= WINDOW_MIN and work_of(entry, size) > WINDOW_WORK_MAX do
+  entry.segments = entry.unit and not entry.linear and segments_of(entry)
+  while size >= WINDOW_MIN and window_work(entry, work_of, size) > WINDOW_WORK_MAX do
     size = floor(size * 0.8)
   end
   for _, item in ipairs(entry.items) do
     entry.has_frontier = entry.has_frontier or item.kind == "frontier"
     entry.has_position = entry.has_position or entry.marks[item.index] == "position"
   end
-  entry.steps = size >= WINDOW_MIN and steps_of(entry)
-  entry.window_max = size
+  entry.is_inspected = size < WINDOW_MIN -- no useful size is safe for all contents
+  entry.window_max = entry.is_inspected and INSPECTED_MAX or size
 end
 
 local function with_captures(first, last, _, _, ...)
   return first, last, ...
 end
 
--- Position captures count from the start of the text, so the match is repeated there.
+-- As string.find in a window, but position captures count from the start of the text.
 local function find_with_positions(piece, window, at)
-  local source = window.entry.source
-  local first, last = find(piece, source, at)
-  if first and first <= window.limit then
-    return with_captures(first, last, find(window.text, source, first + window.offset))
+  local source, marks, offset = window.entry.source, window.entry.marks, window.offset
+  local first, last, one, two = find(piece, source, at)
+  if not first or first > window.limit then
+    return nil
+  elseif not two then
+    return first, last, one + offset
+  elseif marks[3] then
+    return with_captures(first, last, find(window.text, source, first + offset))
   end
+  return first, last, marks[1] == "text" and one or one + offset, marks[2] == "text" and two or two + offset
+end
+
+-- Returns a window for the native matcher, unless it would cost too much or gain too little.
+local function native_window(entry, text, from, size)
+  local offset = entry.has_frontier and from > 1 and from - 2 or from - 1 -- %f reads the byte before
+  local piece = sub(text, offset + 1, offset + size)
+  local work = entry.is_inspected and window_work(entry, work_in, piece) or window_work(entry, work_of, size)
+  if work > WINDOW_WORK_MAX then
+    return nil
+  end
+  local cost, limit, reversed = work / 4, #piece + 1, nil
+  if entry.anchored or not entry.linear then -- the bound is far above the usual work
+    cost = min(cost / 16, CHECKPOINT_COST)
+  end
+  charge(cost)
+  if offset + size < #text or entry.segments then
+    local steps = entry.steps or steps_of(entry)
+    entry.steps, limit, reversed = steps, #piece, reverse(piece)
+    for position = 1, #steps do
+      limit = limit > 0 and steps[position](limit, piece, reversed) or 0
+      if position % 4 == 0 and entry.is_inspected then -- a step may cost as much as a search
+        charge(cost)
+      end
+    end
+    local is_excess_cheap = entry.linear or entry.segments or size - limit <= EXCESS_MAX + #steps
+    if limit <= 1 + #piece / 4 or not is_excess_cheap then
+      return nil
+    end
+  end
+  local window = {
+    entry = entry, text = text, from = from, size = size, piece = piece, offset = offset, limit = limit,
+    find = find, pattern = entry.source, rate = entry.anchored and cost or cost / size, reversed = reversed,
+    is_native = true,
+  }
+  if entry.has_position then
+    window.find, window.pattern = find_with_positions, window
+  end
+  return window
 end
 
 -- Returns the window for matches that start at `from` or later; `previous` is the one before, if any.
@@ -192,40 +312,16 @@ local function window_at(entry, text, from, previous)
   if not entry.window_max then
     prepare(entry)
   end
-  local steps, size = entry.steps, previous and previous.size * 2 or WINDOW_MIN
-  local offset = entry.has_frontier and from > 1 and from - 2 or from - 1 -- %f reads the byte before
-  if size > entry.window_max then
-    size = entry.window_max
+  local size = previous and min(previous.size * 2, entry.window_max) or WINDOW_MIN
+  local is_costly = entry.is_inspected or entry.segments -- to set up, which one search does not repay
+  local window = entry.unit and (previous or not is_costly) and native_window(entry, text, from, size)
+  if not window then
+    window = {
+      entry = entry, text = text, from = from, size = size, piece = text, offset = 0,
+      limit = min(from + (previous and MATCHER_BYTES or size), #text + 1), find = matcher.find, rate = 0,
+    }
+    window.pattern = window
   end
-  if steps then
-    local piece, cost = sub(text, offset + 1, offset + size), work_of(entry, size) / 4
-    if entry.anchored or not entry.linear then -- the bound is far above the usual work
-      cost = min(cost / 16, CHECKPOINT_COST)
-    end
-    local limit, reversed = #piece + 1, nil
-    charge(cost)
-    if offset + size < #text then
-      limit, reversed = size, reverse(piece)
-      for position = 1, #steps do
-        limit = limit > 0 and steps[position](limit, piece, reversed) or 0
-      end
-    end
-    if not reversed or limit > 1 + size / 4 and (entry.linear or size - limit <= EXCESS_MAX + #steps) then
-      local window = {
-        entry = entry, text = text, from = from, size = size, piece = piece, offset = offset, limit = limit,
-        find = find, pattern = entry.source, rate = entry.anchored and cost or cost / size, reversed = reversed,
-      }
-      if entry.has_position then
-        window.find, window.pattern = find_with_positions, window
-      end
-      return window
-    end
-  end
-  local window = {
-    entry = entry, text = text, from = from, size = size, piece = text, offset = 0,
-    limit = steps and min(from + MATCHER_BYTES, #text + 1) or #text + 1, find = matcher.find, rate = 0,
-  }
-  window.pattern = window
   return window
 end
 
@@ -323,7 +419,7 @@ end
 -- Returns where the next match begins and ends and its captures, as string.find.
 local function search(entry, text, from)
   local length = #text - from + 1
-  if entry.forward and (entry.anchored or entry.unit * length <= LINEAR_WORK_MAX) then
+  if entry.forward and entry.unit * length <= (entry.anchored and ANCHORED_WORK_MAX or LINEAR_WORK_MAX) then
     return charged(entry.unit, from, entry.anchored and 1 or length, find(text, entry.source, from))
   end
   local window = latest[entry]
@@ -368,5 +464,6 @@ end
 
 return {
   search = search, search_plain = search_plain, cost_of = cost_of, window_at = window_at, cut_of = cut_of,
-  next_window = next_window, charge_bytes = charge_bytes, forget = matcher.forget,
+  next_window = next_window, count_simple = matcher.count_simple, charge_bytes = charge_bytes,
+  forget = matcher.forget,
 }

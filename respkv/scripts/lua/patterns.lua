@@ -6,7 +6,7 @@ local charge, items, searching = ...
 
 local find, gmatch, gsub, match, sub = string.find, string.gmatch, string.gsub, string.match, string.sub
 local concat, tonumber, tostring, type, unpack = table.concat, tonumber, tostring, type, unpack
-local ceil, min = math.ceil, math.min
+local ceil, len, min = math.ceil, string.len, math.min
 local complain, entry_of, refuse = items.complain, items.entry_of, items.refuse
 local charge_bytes, cost_of, search, search_plain
   = searching.charge_bytes, searching.cost_of, searching.search, searching.search_plain
@@ -223,7 +223,7 @@ end
 -- Returns a replacement's parts: texts, and numbers of captures, 0 for the whole match. The second result
 -- is the error that a match must raise, if any.
 local function parts_of(text, marks)
-  local parts, at = {}, 1
+  local parts, at = {bytes = #text}, 1
   while at <= #text do
     local escape = find(text, "%", at, true) or #text + 1
     local part
@@ -238,6 +238,8 @@ local function parts_of(text, marks)
         return parts, "invalid capture index"
       elseif marks[index] == "unfinished" then
         return parts, "unfinished capture"
+      elseif marks[index] == "position" then
+        parts.has_position = true
       end
       part, at = index or sign == "" and "\0" or sign, at + 2
     end
@@ -257,6 +259,28 @@ end
 local IS_INDEX = {true, true, true, true, true, true, true, true, true} -- of a capture, in a replacement
 local JOINED_MAX = 4096 -- parts of a result that are joined at once
 local WRITTEN_MAX = 1e7 -- bytes that one call of Lua's gsub may write
+local JOINED_BYTES_MAX = 8e6 -- that one call of table.concat may write
+local COUNTED_BYTES = 1024 -- that `count_simple` gets at once
+local RECOUNT_MATCHES = 16 -- that are replaced one by one before it is tried again
+
+-- As table.concat, which copies a long result many times without a checkpoint. `..` copies it twice.
+local function join(parts, first, last)
+  local bytes = 0
+  for position = first, last do
+    bytes = bytes + len(parts[position])
+  end
+  charge_bytes(bytes)
+  if bytes <= JOINED_BYTES_MAX or first == last then
+    return concat(parts, "", first, last)
+  end
+  local step, p = ceil((last - first + 1) / 16), {}
+  for number = 1, 16 do
+    p[number] = join(parts, first + (number - 1) * step, min(first + number * step - 1, last))
+  end
+  charge_bytes(bytes)
+  return p[1] .. p[2] .. p[3] .. p[4] .. p[5] .. p[6] .. p[7] .. p[8]
+    .. p[9] .. p[10] .. p[11] .. p[12] .. p[13] .. p[14] .. p[15] .. p[16]
+end
 
 -- Replaces up to `most` matches from `at` on, one by one: Lua's gsub would word errors differently, and
 -- would not let a function yield. Returns the new text and the number of matches. With a `window`, that
@@ -267,7 +291,8 @@ local function replace_each(entry, piece, window, at, most, replacement, kind, p
     find, pattern, limit = window.find, window.pattern, window.limit
   end
   local out = {nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil} -- growing is slow
-  local length, copied, count, has_several = 0, at, 0, entry.marks[2]
+  local length, copied, count, has_several = 0, at, 0, kind ~= "table" and entry.marks[2]
+  local written = 0 -- about the most bytes that the replacements have
   for number = 1, most do
     local first, last, key, found
     if has_several then
@@ -298,6 +323,7 @@ local function replace_each(entry, piece, window, at, most, replacement, kind, p
         out[length + position] = part
       end
       length, copied = length + #replacement, last + 1
+      written = written + replacement.bytes + #replacement * (last - first)
     else
       local value
       key = key or last < first and "" or sub(piece, first, last)
@@ -308,7 +334,9 @@ local function replace_each(entry, piece, window, at, most, replacement, kind, p
       end
       if value then
         local value_kind = type(value)
-        if value_kind ~= "string" and value_kind ~= "number" then
+        if value_kind == "string" then
+          written = written + #value
+        elseif value_kind ~= "number" then
           complain("invalid replacement value (a " .. value_kind .. ")")
         end
         out[length + 1], out[length + 2] = first > copied and sub(piece, copied, first - 1) or "", value
@@ -317,12 +345,12 @@ local function replace_each(entry, piece, window, at, most, replacement, kind, p
     end
     count = number
     at = last < first and first + 1 or last + 1
-    if at > limit then
+    if at > limit or written > JOINED_BYTES_MAX and window then
       break
     end
   end
   out[length + 1] = sub(piece, copied, window and at - 1)
-  local result = concat(out)
+  local result = written > JOINED_BYTES_MAX and join(out, 1, length + 1) or concat(out)
   charge_bytes(#result)
   if window then
     return result, count, at
@@ -330,14 +358,28 @@ local function replace_each(entry, piece, window, at, most, replacement, kind, p
   return result, count
 end
 
+-- As `replace_each`, with Lua's gsub, for `count` matches that are known to end before `at`.
+local function replace_counted(entry, piece, replacement, count, at)
+  charge(#replacement * at / 4)
+  return sub(gsub(piece, entry.source, replacement, count), 1, at - #piece - 2), count, at
+end
+
 -- As `replace_each`, with Lua's gsub. That cannot stop at a position, so what it makes of the text after
 -- the cut is removed again.
 local function replace_natively(window, most, replacement)
-  local piece, source = window.piece, window.pattern
+  local piece, source, limit = window.piece, window.entry.source, window.limit
+  if window.entry.segments then -- no attempt may start after the limit; no match is empty
+    local count, at = 0, 1
+    while at <= limit and count < most do
+      local _, last = find(piece, source, at)
+      count, at = count + 1, last + 1
+    end
+    return replace_counted(window.entry, piece, replacement, count, at)
+  end
   charge(#replacement * #piece / 4)
   local result, count = gsub(piece, source, replacement)
   local cut = #piece + 2
-  if window.limit <= #piece then
+  if limit <= #piece then
     cut = cut_of(window, count)
     local excess, excess_count = gsub(sub(piece, cut), source, replacement)
     result, count = sub(result, 1, #result - #excess), count - excess_count
@@ -365,29 +407,35 @@ local function replace(entry, text, replacement, kind, most, cost)
     charge(cost)
     return replace_each(entry, text, nil, 1, most, replacement, kind, problem)
   end
-  local is_native = template and not problem and not entry.anchored
+  local is_native = template and not problem and not entry.anchored and not replacement.has_position
+  local piece_max = is_native and WRITTEN_MAX / 10 / #template or 0 -- bytes that Lua's gsub may get
   local out, from, count, window = {}, 1, 0, nil
   repeat
-    local result, replaced, at
-    if not window or from > window.offset + window.limit then
-      window = window_at(entry, text, from, window)
+    local left, offset, replaced, result, at = most - count, from - 1, 0, nil, nil
+    local is_slow = window and (not window.is_native or entry.degree > 1 and not entry.segments)
+    if is_slow and entry.counter ~= false and COUNTED_BYTES <= piece_max then
+      local piece = sub(text, from, offset + COUNTED_BYTES)
+      replaced, at = searching.count_simple(entry, piece, left)
+      result = replaced > 0 and replace_counted(entry, piece, template, replaced, at)
+      batch = entry.counter and min(batch, RECOUNT_MATCHES) or batch
     end
-    local offset = window.offset
-    if is_native and window.find == find and not entry.has_frontier
-      and #template * #window.piece <= WRITTEN_MAX / 10 then
-      result, replaced, at = replace_natively(window, most - count, template)
-      window.limit = 0 -- the next one starts at the cut
-    else
-      result, replaced, at = replace_each(
-        entry, window.piece, window, from - offset, min(most - count, batch), replacement, kind, problem
-      )
+    if not result then
+      if not window or from > window.offset + window.limit then
+        window = window_at(entry, text, from, window)
+      end
+      offset = window.offset
+      if window.is_native and not entry.has_frontier and window.size <= piece_max then
+        result, replaced, at = replace_natively(window, left, template)
+        window.limit = 0 -- the next one starts at the cut
+      else
+        result, replaced, at
+          = replace_each(entry, window.piece, window, from - offset, min(left, batch), replacement, kind, problem)
+      end
     end
     out[#out + 1], count, from = result, count + replaced, at + offset
   until from > #text + 1 or count >= most or entry.anchored
   out[#out + 1] = sub(text, from)
-  local result = concat(out)
-  charge_bytes(#result)
-  return result, count
+  return join(out, 1, #out), count
 end
 
 -- Returns whether a replacement only names captures there are.

@@ -42,6 +42,7 @@ return function(...) return outcomes(ours, ...), outcomes(string, ...) end
 """
 CLASSES: Final = b"a a b b , . . %a %A %s %S [ab] [^a] [^,] %z %( %) []^-] %%".split()
 OTHERS: Final = b"() %1 %1 %2 %b() %bab %b,, %f[a] %f[%A] %f[%z] .- .-".split()
+FIELDS: Final = b"(.-) .- , , a b %s* %s* (%a*) [^,]- a? %a+ ([a,]) (a+) %1 ()".split()
 MALFORMED: Final = (b"(", b")", b"[", b"%", b"%f", b"\0")
 ALPHABETS: Final = (b"ab", b"ab, ", b"aaab,", b"(a)b", b"ab, ()\0%]^-\xff")
 TEMPLATES: Final = (b"", b"x", b"<%0>", b"%1%1", b"%2-%1", b"%%%", 7)
@@ -61,6 +62,12 @@ def comparison(window_bytes: int) -> Any:
         b"SCAN_PIECE_MIN": 2,
         b"SHORT_MAX": 4,
         b"JOINED_MAX": 6,
+        b"JOINED_BYTES_MAX": 40,
+        b"ANCHORED_WORK_MAX": 150,
+        b"WINDOW_WORK_MAX": 20 * window_bytes**2,
+        b"INSPECTED_MAX": 2 * window_bytes,
+        b"COUNTED_BYTES": window_bytes,
+        b"RECOUNT_MATCHES": 1,
     }
     sources = {
         name: (files("respkv.scripts") / "lua" / f"{name}.lua").read_bytes()
@@ -93,6 +100,8 @@ def test_windows_give_the_results_and_errors_of_lua(window_bytes: int, cases: in
     compare, rng = comparison(window_bytes), random.Random(window_bytes)
     for _ in range(cases):
         pattern = random_items(rng, rng.randint(1, 4))
+        if rng.random() < 0.25:
+            pattern = b"".join(rng.sample(FIELDS, rng.randint(2, 5)))
         pattern = b"^" * (rng.random() < 0.1) + pattern + b"$" * (rng.random() < 0.1)
         letters = rng.choices(rng.choice(ALPHABETS), k=rng.randrange(60))
         text = b"".join(bytes([each]) * (12 if rng.random() < 0.02 else 1) for each in letters)

@@ -176,6 +176,11 @@ def test_gsub_of_a_long_text_calls_a_function_for_every_match(handlers: Ours) ->
         ("(a)", "text:gsub('%b()', 'x')", 250),
         ("<b>x", "text:gsub('<.->', '')", 300),
         ("k=v;", "text:gsub('(%w+)%s*=%s*(%w+)', '%2=%1')", 300),
+        ("1.5,22,", "text:gsub('%s*(.-)%s*,', '%1')", 300),
+        ("1,2,3,4;", "text:gsub('(.-),(.-),(.-),(.-);', '%4')", 100),
+        ("1,", "text:gsub('%s*([^,]*)%s*,', '%1')", 400),
+        ("|a| ", "text:gsub('([|/])(.-)%1', '%2')", 150),
+        ("a", "text:rep(50):gsub('()', 'x')", 1000),
         ("a b", "text:match('^(.-)%s*;(.-)$')", 400),
         ("k=v;", "for key in text:gmatch('(%w+)=(%w+)') do end", 400),
         ("a,", "for at = 1, #text, 2 do text:find('^([^,]*),', at) end", 1100),
@@ -190,7 +195,11 @@ def test_dense_matches_in_a_long_text_take_few_instructions(
 
 
 HOSTILE: Final = (
-    'return ("a"):rep(1.3e7):find("^.-b")',
+    'return ("a"):rep(1.3e7):find("^.-%d")',
+    'return ("a"):rep(1e5):find("^[" .. ("b"):rep(900) .. "a]*")',
+    'return (("a,;"):rep(1000) .. (","):rep(1000)):gsub(("(.-),"):rep(9) .. ".-;", "")',
+    'return (("ab"):rep(1000) .. ("a"):rep(99) .. ("cb"):rep(999)):gsub(("a*"):rep(12) .. "b", "")',
+    'local text = ("a"):rep(1e6) while true do text:find("^.-b") end',
     'return (("a"):rep(40) .. (" "):rep(20)):rep(1e3):gsub("a*a*b", "")',
     'return ("a"):rep(40):find(("a*"):rep(12) .. "b")',
     'return ("a"):rep(40):match(("a-"):rep(12) .. "b")',
