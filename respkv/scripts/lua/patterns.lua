@@ -2,10 +2,10 @@
 --
 -- `charge` is that of pattern_search.lua, which returns `searching`; pattern_items.lua returns `items`.
 
-local charge, items, searching = ...
+local charge, items, searching, memory_max = ...
 
 local find, gmatch, gsub, match, sub = string.find, string.gmatch, string.gsub, string.match, string.sub
-local concat, tonumber, tostring, type, unpack = table.concat, tonumber, tostring, type, unpack
+local concat, error, tonumber, tostring, type, unpack = table.concat, error, tonumber, tostring, type, unpack
 local ceil, len, min = math.ceil, string.len, math.min
 local complain, entry_of, refuse = items.complain, items.entry_of, items.refuse
 local charge_bytes, cost_of, search, search_plain
@@ -409,7 +409,7 @@ local function replace(entry, text, replacement, kind, most, cost)
   end
   local is_native = template and not problem and not entry.anchored and not replacement.has_position
   local piece_max = is_native and WRITTEN_MAX / 10 / #template or 0 -- bytes that Lua's gsub may get
-  local out, from, count, window = {}, 1, 0, nil
+  local out, bytes, from, count, window = {}, 0, 1, 0, nil
   repeat
     local left, offset, replaced, result, at = most - count, from - 1, 0, nil, nil
     local is_slow = window and (not window.is_native or entry.degree > 1 and not entry.segments)
@@ -432,7 +432,10 @@ local function replace(entry, text, replacement, kind, most, cost)
           = replace_each(entry, window.piece, window, from - offset, min(left, batch), replacement, kind, problem)
       end
     end
-    out[#out + 1], count, from = result, count + replaced, at + offset
+    out[#out + 1], bytes, count, from = result, bytes + #result, count + replaced, at + offset
+    if 2 * bytes > memory_max then -- `join` would fail; equal parts take no memory until then
+      error("not enough memory", 0)
+    end
   until from > #text + 1 or count >= most or entry.anchored
   out[#out + 1] = sub(text, from)
   return join(out, 1, #out), count

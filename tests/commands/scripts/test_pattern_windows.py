@@ -15,7 +15,7 @@ COMPARE: Final = b"""
 local items, matcher, search, patterns = ...
 local function charge(steps) assert(steps == steps) end
 items = items()
-local ours = patterns(charge, items, search(charge, items, matcher(charge, items)))
+local ours = patterns(charge, items, search(charge, items, matcher(charge, items)), math.huge)
 
 local function shown(...)
   local values = {...}

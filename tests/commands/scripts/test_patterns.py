@@ -194,6 +194,12 @@ def test_dense_matches_in_a_long_text_take_few_instructions(
     assert handlers.call_for([b"EVAL", script.encode(), b"0"], time_checks) == b":1\r\n"
 
 
+def test_gsub_fails_as_soon_as_its_result_cannot_fit(handlers: Ours) -> None:
+    script = b"return ('a'):rep(1e5):gsub('a', {a = ('x'):rep(2e6)})"
+    reply = handlers.call_for([b"EVAL", script, b"0"], time_checks=30_000)
+    assert reply.startswith(b"-ERR not enough memory")
+
+
 HOSTILE: Final = (
     'return ("a"):rep(1.3e7):find("^.-%d")',
     'return ("a"):rep(1e5):find("^[" .. ("b"):rep(900) .. "a]*")',
