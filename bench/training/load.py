@@ -91,7 +91,7 @@ def run_workloads(nodes: Sequence[Connect], node_of: Callable[[bytes], int], uni
 def run_blocked(connect: Connect, repeats: int) -> None:
     """Wake a blocked worker, a stream consumer and a subscriber. They use RESP3."""
     with connect() as waiting, connect() as producer:
-        _send(waiting, ["HELLO 3", "XGROUP CREATE {b}x g 0 MKSTREAM"])
+        send(waiting, ["HELLO 3", "XGROUP CREATE {b}x g 0 MKSTREAM"])
         for _ in range(repeats):
             for wait, wake in (
                 ("BRPOP {b}l 5", "LPUSH {b}l job"),
@@ -99,18 +99,18 @@ def run_blocked(connect: Connect, repeats: int) -> None:
                 ("XREADGROUP GROUP g c BLOCK 5000 STREAMS {b}x >", "XADD {b}x * job 1"),
             ):
                 _exchange([(waiting, [expand(wait, 0)]), (producer, [expand(wake, 0)])])
-        _send(waiting, ["SUBSCRIBE news"])
-        _send(producer, ["PUBLISH news text"] * repeats)
+        send(waiting, ["SUBSCRIBE news"])
+        send(producer, ["PUBLISH news text"] * repeats)
 
 
 def run_every_command(client: Client, size: int, repeats: int) -> None:
     """Run each data command and Lua library on values with `size` elements."""
-    _send(client, ["FLUSHALL"])
+    send(client, ["FLUSHALL"])
     for unit in _cases(size, repeats):
         if unit[-1][-1].startswith(b"{dump:"):
             unit[-1][-1] = client.call("DUMP", unit[-1][-1][6:-1])
         _exchange([(client, unit)])
-    _send(client, _OTHER_GROUPS * repeats)
+    send(client, _OTHER_GROUPS * repeats)
 
 
 def _cases(size: int, repeats: int) -> Iterator[Unit]:
@@ -138,7 +138,7 @@ def run_beyond_cache(client: Client, keys: int) -> None:
                 for number in numbers[first : first + PIPELINE]
             ]
             _exchange([(client, unit)])
-        _send(client, ["SAVE"])
+        send(client, ["SAVE"])
 
 
 def _key(unit: Unit) -> bytes:
@@ -152,7 +152,8 @@ def _send_to_all(nodes: Sequence[Connect], unit: Unit) -> None:
             _exchange([(client, unit)])
 
 
-def _send(client: Client, lines: Iterable[str]) -> None:
+def send(client: Client, lines: Iterable[str]) -> None:
+    """Send commands one at a time, and raise on an error reply."""
     for line in lines:
         _exchange([(client, [expand(line, 0)])])
 

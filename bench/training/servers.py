@@ -34,8 +34,9 @@ def train(repeats: int) -> None:
         ):
             load.run_every_command(client, size=10, repeats=10 * repeats)
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
-            client.call("CONFIG", "SET", "cache-memory", "1mb")
+            load.send(client, ["CONFIG SET cache-memory 1mb"])
             load.run_beyond_cache(client, keys=2_000 * repeats)
+        _with_feed_and_eviction(Path(scratch, "always_standalone"), UNITS * repeats // 2)
         if shutil.which("openssl"):
             _tls(Path(scratch), UNITS * repeats // 2)
 
@@ -49,6 +50,16 @@ def _standalone(directory: Path, policy: str, units: int) -> None:
         connect = partial(_connect, server.port)
         load.run_workloads([connect], lambda _: 0, 3 * units)
         load.run_blocked(connect, 2 * units)
+
+
+def _with_feed_and_eviction(used_directory: Path, units: int) -> None:
+    """Begins by recovering what an earlier server wrote."""
+    with respkv.Server(dir=used_directory) as server, _connect(server.port) as client:
+        [stream] = client.call("RESPKV.FEED", "STREAMS")
+        load.send(client, [f"RESPKV.FEED ON {stream.decode()} 1000"])
+        load.run_workloads([partial(_connect, server.port)], lambda _: 0, units)
+        load.send(client, ["FLUSHALL", "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru"])
+        load.run_beyond_cache(client, keys=20 * units)
 
 
 def _three_nodes(directory: Path, policy: str, replicated: bool) -> respkv.Cluster:

@@ -32,7 +32,9 @@ GCC_FLAGS = (
     *("-w", "-O1", "-finline-small-functions", "-foptimize-sibling-calls", "-freorder-functions"),
     *("-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition"),
     *("-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-dse", "-fno-ipa-modref"),
-    "-ftrack-macro-expansion=0",
+    # These only save compile time. -w hides warnings, but gcc would still search for them.
+    *("-Wno-all", "-Wno-stringop-overflow", "-ftrack-macro-expansion=0"),
+    *("-fno-asynchronous-unwind-tables", "--param=ggc-min-heapsize=262144"),
 )
 CLANG_FLAGS = ("-w", "-O1")
 GENERATE_PROFILE = (

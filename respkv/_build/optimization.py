@@ -31,7 +31,9 @@ PRELUDE = """\
     optimize(options ",wrapv,fp-contract=off")))
 #define COLD LEVEL("O1,no-tree-dominator-opts,no-tree-pta,no-tree-fre,no-tree-ccp,no-dse," \\
     "no-tree-dse,no-tree-forwprop,no-tree-copy-prop,no-forward-propagate,no-thread-jumps," \\
-    "no-tree-loop-optimize,no-tree-sink,no-if-conversion,no-if-conversion2,no-cprop-registers")
+    "no-tree-loop-optimize,no-tree-sink,no-if-conversion,no-if-conversion2,no-cprop-registers," \\
+    "no-tree-reassoc,no-tree-slsr,no-tree-sra,no-ssa-phiopt,no-shrink-wrap,no-reorder-blocks," \\
+    "no-reorder-blocks-and-partition,no-move-loop-invariants,no-ipa-pure-const")
 #define UNOPTIMIZED LEVEL("O0")
 #endif
 #define HOT __attribute__((hot))
