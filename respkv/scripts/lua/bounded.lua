@@ -84,12 +84,15 @@ function strings.rep(...)
 end
 
 function strings.format(...)
+  local size = 0
+  for position = 1, select("#", ...) do
+    local value = select(position, ...)
+    size = size + (type(value) == "string" and #value or 0)
+  end
+  charge(size / 4)
   local ok, result = pcall(format, ...)
   if not ok then
-    charge(5000) -- it may have copied long strings before it failed
     refuse(format, ...)
-  elseif #result > 100 then
-    charge(#result / 4)
   end
   return result
 end
