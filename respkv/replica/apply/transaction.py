@@ -172,12 +172,13 @@ class Transaction:
                 # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.context.applying:
                     keyspace.context.position += 1
-            began = keyspace.node.command_stats.record_one(
-                handler, command_argv, began, self.client
-            )
             replies.append(reply)
-            if self.client is not None and is_error(reply):
-                self.client.count_error(reply)
+            if self.client is not None:  # as outside a transaction, replay is not timed
+                began = keyspace.node.command_stats.record_one(
+                    handler, command_argv, began, self.client
+                )
+                if is_error(reply):
+                    self.client.count_error(reply)
         keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return joined(replies)
