@@ -1,12 +1,11 @@
 """The context of the running command: its log entry, its caller, and what it may do."""
 
 from collections.abc import Callable
-from typing import Protocol
 
 from respkv.semantics import SEMANTICS
 
 
-class Effects(Protocol):
+class Effects:
     """Records a command before it runs, so that replicas run the command and not the script."""
 
     refuses_growth: bool  # refuse commands that need memory: `maxmemory` is reached
@@ -17,7 +16,7 @@ class Effects(Protocol):
         Raises:
             CommandError: the command does not fit in the log entry, so it must not run.
         """
-        ...
+        raise NotImplementedError
 
 
 class CommandContext:

@@ -10,6 +10,7 @@ from typing import Final
 from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import BLOCKING, Argv, lookup
 from respkv.errors import CommandError
+from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.wire.run import encode_command
 
@@ -20,7 +21,7 @@ _MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
 _EXEC: Final = b"*1\r\n$4\r\nEXEC\r\n"
 
 
-class EntryEffects:
+class EntryEffects(Effects):
     """Implements `respkv.keyspace.effects.Effects` for the items of one batch."""
 
     def __init__(self, keyspace: Keyspace, bytes_max: int, refuses_growth: bool) -> None:
