@@ -161,7 +161,7 @@ class Node:
             self.close_soon,
             self._users_changed,
         )
-        self.conditional = ConditionalCommands(self.clients, loop)
+        self.conditional = ConditionalCommands(self.clients, loop, runtime)
         self.settings = SharedSettings(
             config, self.replicas, process.persist_settings, self._settings_changed
         )

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from respkv.clock import Clock
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.table import (
     BLOCKING,
@@ -26,6 +27,9 @@ from respkv.node.runtime.loop import Loop
 from respkv.scripts.cache import is_evalsha, is_function
 
 PAUSE_SECONDS_MAX: Final = 15.0  # the node that changes the ACL may fail before it ends the pause
+# A node that was suspended or cut off may have missed a change, so it first gets time to catch up.
+TICK_GAP_MS_MAX: Final = 400
+CATCH_UP_TICKS: Final = 5
 DRAIN_POLL_SECONDS: Final = 0.005
 DRAIN_POLLS_MAX: Final = 200  # well within the timeout of the RPC that waits for them
 
@@ -33,15 +37,30 @@ DRAIN_POLLS_MAX: Final = 200  # well within the timeout of the RPC that waits fo
 class ConditionalCommands:
     """Decides when this node submits conditional commands."""
 
-    def __init__(self, clients: dict[int, Session], loop: Loop) -> None:
-        self.is_available = False  # all nodes support them, and a leader is in contact
+    def __init__(self, clients: dict[int, Session], loop: Loop, clock: Clock) -> None:
+        self._clock = clock
+        self._ticked_ms = 0
+        self._available_ticks = 0  # in a row
         self._changes: set[bytes] = set()  # the ids of the ACL changes under way
         self._clients = clients
         self._loop = loop
 
+    def tick(self, is_available: bool) -> None:
+        """Note whether all nodes support conditional commands, and a leader is in contact."""
+        is_steady = is_available and self._has_ticked_lately()
+        self._available_ticks = self._available_ticks + 1 if is_steady else 0
+        self._ticked_ms = self._clock.fast_monotonic_ms()
+
+    def _has_ticked_lately(self) -> bool:
+        return self._clock.fast_monotonic_ms() - self._ticked_ms <= TICK_GAP_MS_MAX
+
     def are_allowed(self) -> bool:
         """Return whether a conditional command is likely to run."""
-        return self.is_available and len(self._changes) == 0
+        return (
+            self._available_ticks >= CATCH_UP_TICKS
+            and len(self._changes) == 0
+            and self._has_ticked_lately()
+        )
 
     def pause(self, change: bytes, then: Callable[[], None]) -> None:
         """Allow none during an ACL change; call `then` once those in flight are answered."""

@@ -243,7 +243,7 @@ class Partitions:
         self.detector.tick(
             self._senders, self._node.config["cluster-election-timeout-ms"] // TICK_MS
         )
-        self._node.conditional.is_available = (
+        self._node.conditional.tick(
             self.view.semantics >= CONDITIONAL_SEMANTICS
             and not self._node.users.acl_unverified
             and self._is_in_contact()
@@ -525,7 +525,7 @@ class Partitions:
             self._runtime.request_end_of_turn()
             self._node.call_soon(self.retry_held)
         else:
-            self._node.conditional.is_available = False
+            self._node.conditional.tick(is_available=False)
             self._earlier_senders.discard(number)
             for replica in self.groups.values():
                 if replica.raft.leader_id == number:

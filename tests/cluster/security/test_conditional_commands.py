@@ -35,7 +35,7 @@ def prepare(nodes: SimulatedCluster, place: str) -> tuple[SimulatedNode, Simulat
         node, key = nodes.nodes[0], nodes.key_led_by(nodes.nodes[0]).decode()
     assert InlineClient(node)("ACL SETUSER bob on >pw ~key* &* +@all") == b"OK"
     assert node.call("SCRIPT", "LOAD", SCRIPT) == SHA.encode()
-    nodes.advance(0.2)
+    nodes.advance(0.8)
     return node, next(each for each in nodes.nodes if each is not node), key
 
 
@@ -78,12 +78,16 @@ def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) 
         assert clients[-3][0].pipeline("MULTI", "PUBLISH a b") == [b"OK", b"QUEUED"]
         nodes.cut(node)
         node.pause()
+        clock = node.machine.monotonic_ms
+        paused_ms = clock()
         nodes.advance(2)
         admin = InlineClient(other)
         assert admin.until_run("ACL DELUSER bob") == 1
         assert admin("ACL SETUSER bob on >new ~* &* +@all") == b"OK"
         for client, unit in clients:
             client.send_all(*unit.replace("KEY", key).split(";"))
+        lost_ms = clock() - paused_ms  # as in a virtual machine, so the node notices nothing
+        node.machine.monotonic_ms = lambda: clock() - lost_ms
         node.resume()
         nodes.advance(0.01)
         nodes.heal()
@@ -109,6 +113,20 @@ def test_changes_to_other_users_refuse_no_command(place: str) -> None:
         for count in range(31, 61):
             assert bob(f"INCR {key}") == count
         assert [admin.reply() for _ in changes] == [b"OK", 1]
+
+
+def test_a_suspended_node_runs_a_whole_pipeline_after_a_change_to_another_user() -> None:
+    with three_nodes("follower") as nodes:
+        node, other, _ = prepare(nodes, "follower")
+        bob = as_bob(node)
+        nodes.cut(node)
+        node.pause()
+        nodes.advance(2)
+        assert InlineClient(other)("ACL SETUSER eve on") == b"OK"
+        bob.send_all("SET key new", "PUBLISH a b", "GET key")
+        node.resume()
+        nodes.heal()
+        assert [bob.reply() for _ in range(3)] == [b"OK", 0, b"new"]
 
 
 def test_a_pipeline_of_many_round_trips_survives_a_change() -> None:
