@@ -60,7 +60,7 @@ BUGS = [
             (
                 "            agreeing = self._followed(sender)\n            if",
                 "            agreeing = self._followed(sender)\n"
-                "            for raft in self._rafts.values():\n"
+                "            for raft in self.rafts.values():\n"
                 "                if raft.leader_id == sender:\n"
                 "                    raft.note_leader_alive()\n"
                 "            if",

@@ -68,6 +68,8 @@ class Counters:
             with Client(self._ports[key]) as client:
                 reply = client.call("RESPKV.ONCE", key, str(number), "INCR", key)
         except OSError:
+            reply = "closed"
+        if reply == "closed":  # the node was killed, and the repeat tells the outcome
             self._ports[key] = self._deployment.port
             return False
         if str(reply).startswith("MOVED "):

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -76,8 +77,11 @@ def test_a_restart_names_the_script_that_hung_and_salvage_drops_it(
         wait_until(lambda: running_number(directory) == 2, server.log.read_text)
         assert warnings_of(server) == []
         assert "in use" in salvage(directory).stderr
+    os.utime(directory / IN_SERVER, (0, 0))
     with never_ready(directory) as server:
-        wait_until(lambda: warnings_of(server), server.log.read_text)
+        # The warning precedes the replay, which marks the harmless script first.
+        wait_until(lambda: (directory / IN_SERVER).stat().st_mtime, server.log.read_text)
+        wait_until(lambda: running_number(directory) == 2, server.log.read_text)
     [warning] = warnings_of(server)
     assert warning["level"] == "warning"
     assert (warning["partition"], warning["term"], warning["index"]) == (0, 1, 1)
