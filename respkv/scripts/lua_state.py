@@ -236,7 +236,10 @@ class LuaState:
                 self._must_abort = False
                 failure, self.failure = self.failure, None
                 if failure is not None:
-                    raise failure
+                    try:
+                        raise failure
+                    finally:
+                        failure = None  # its traceback refers to this frame
 
     def words(self, count: int) -> Any:
         """Return an iterator over the words of the last result."""

@@ -54,7 +54,10 @@ def error_reply(error: Exception, argv: list[bytes]) -> CommandError:
         error.__traceback__ = None
         return error
     if isinstance(error, _RERAISED):
-        raise error
+        try:
+            raise error
+        finally:
+            del error  # or its traceback would keep all calling frames in a reference cycle
     internal_errors += 1
     name = argv[0][:64].decode(errors="replace") if argv else "?"
     logger.error("internal error in %s", name, exc_info=error)
