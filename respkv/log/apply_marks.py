@@ -58,6 +58,13 @@ class ApplyMarks:
         return cells
 
 
+def forget_crashes(fs: FileSystem, directory: str, partition: int) -> None:
+    """Let the next process apply a partition's poison entry, because its cause is removed."""
+    if NAME in fs.names(directory):
+        cells = ApplyMarks(fs, directory).of(partition)
+        cells[POISON_INDEX] = cells[CRASHES] = 0
+
+
 def no_marks() -> memoryview:
     """Return cells in private memory, which are lost when the process exits."""
     return memoryview(bytearray(_CELLS * 8)).cast("Q")

@@ -5,6 +5,7 @@ from typing import Final
 from respkv.commands.table import SCRIPT, Argv, lookup
 from respkv.entry import Entry
 from respkv.errors import CommandError
+from respkv.log.apply_marks import forget_crashes
 from respkv.log.files import FileSystem
 from respkv.log.partition import RecoveredPartition
 from respkv.log.salvage import amend_entry
@@ -66,6 +67,7 @@ def find_script(
 
 def drop_script(fs: FileSystem, directory: str, loss: ScriptLoss) -> None:
     """Replace the script with a harmless command; the script's writes are lost."""
+    forget_crashes(fs, directory, loss.partition)  # or the whole entry would be skipped
     amend_entry(fs, directory, loss.partition, loss.entry, loss.payload)
     ScriptMark(fs, directory, loss.mark).remove()
 
