@@ -57,7 +57,8 @@ def error_reply(error: Exception, argv: list[bytes]) -> CommandError:
         try:
             raise error
         finally:
-            del error  # or its traceback would keep all calling frames in a reference cycle
+            # Its traceback refers to this frame. With `del`, mypyc 2.5 emits code that crashes.
+            error = Exception()
     internal_errors += 1
     name = argv[0][:64].decode(errors="replace") if argv else "?"
     logger.error("internal error in %s", name, exc_info=error)
