@@ -38,11 +38,13 @@ SETTINGS_SEMANTICS: Final = 5  # CONFIG SET changes shared options on all nodes
 
 CONDITIONAL_SEMANTICS: Final = 6  # a principal may be valid for one version of the ACL only
 FENCING_SEMANTICS: Final = 6  # an import reports or refuses the writes of clients
+JSON_SEMANTICS: Final = 6  # the JSON type and its commands
 PAIR_ROUNDS_SEMANTICS: Final = 6  # one message to a peer has the read rounds of all partitions
 PIPELINE_SEMANTICS: Final = 6  # RESPKV.PIPELINE exists, and RESPKV.REPLY returns a stored reply
 POPULATE_SEMANTICS: Final = 6  # RESPKV.POPULATE takes the number of its first key
 REPAIR_SEMANTICS: Final = 6  # nodes report their room, and the topology lists repaired nodes
 RESTORE_SEMANTICS: Final = 6  # a restore writes through RESPKV.RESTORE
+SEARCH_SEMANTICS: Final = 6  # the log and snapshots hold the definitions of search indexes
 SPLIT_SEMANTICS: Final = 6  # partitions split with RESPKV.SPLIT, and the topology grows
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
 USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user

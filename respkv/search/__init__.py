@@ -1,0 +1,1 @@
+"""Search over hashes and JSON documents; see DESIGN.md."""
