@@ -2,7 +2,7 @@ FROM python:3.13-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev
 WORKDIR /source
 COPY . .
-RUN python -m venv /opt/respkv && RESPKV_COMPILE=pgo /opt/respkv/bin/pip install --no-cache-dir '.[http,s3]'
+RUN python -m venv /opt/respkv && RESPKV_COMPILE=pgo /opt/respkv/bin/pip install --no-cache-dir '.[http,s3,search]'
 
 FROM python:3.13-slim
 # Group 0 may write to /data, because OpenShift runs the image as an arbitrary user of that group.

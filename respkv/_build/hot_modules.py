@@ -24,7 +24,7 @@ MODULES = {
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "slots"),
     ),
     "keyspace/cache/": ("cache", "value_records"),
-    "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
+    "keyspace/cluster_wide/": ("functions", "indexes", "settings", "users", "versioned"),
     "keyspace/packed/": ("base", "forms", "hash", "list", "set", "zset"),
     "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("listpack", "lzf", "primitives", "stream_entries", "stream_transcoder"),

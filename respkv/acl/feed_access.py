@@ -4,13 +4,11 @@ Events are not filtered by user: a consumer group would then acknowledge events 
 Instead, a reader must be allowed to read every key that the feed covers.
 """
 
-import re
 from typing import Final
 
 from respkv.acl.selector import READ
 from respkv.acl.used_keys import used_keys
 from respkv.acl.user import User
-from respkv.commands.common.glob import matcher
 from respkv.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command, resolve_subcommand
 from respkv.errors import CommandError, ReservedForFeed
 from respkv.keyspace.types.feed import Feed
@@ -20,9 +18,6 @@ DENIED: Final = (
     b"%R~PREFIX* for each prefix of the feed"
 )
 _GROUP_WRITES: Final = frozenset(b"XREADGROUP XGROUP XACK XNACK XCLAIM XAUTOCLAIM".split())
-# A pattern whose last star is neither escaped nor in a character class. If it matches a prefix, it
-# matches every key with that prefix.
-_OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
 
 
 def check_feed_access(feed: Feed, user: User | None, command: Command, argv: Argv) -> None:
@@ -41,9 +36,4 @@ def check_feed_access(feed: Feed, user: User | None, command: Command, argv: Arg
 
 def _reads(user: User, prefix: bytes) -> bool:
     """Return whether the user certainly may read all keys that start with `prefix`."""
-    selectors = (user.root, *user.selectors)
-    return any(selector.reads_all_keys() for selector in selectors) or any(
-        allowed & READ and _OPEN_ENDED.fullmatch(pattern) and matcher(pattern)(prefix)
-        for selector in selectors
-        for pattern, allowed in selector.keys.items()
-    )
+    return any([each.allows_prefix(prefix, READ) for each in (user.root, *user.selectors)])

@@ -1,5 +1,6 @@
 """An ACL selector: a set of allowed commands, key patterns and channel patterns."""
 
+import re
 from collections.abc import Callable
 from functools import cache
 from typing import Final
@@ -32,6 +33,9 @@ AFTER_ALL_CHANNELS: Final = (
     b"any effect. Try 'resetchannels' to start with an empty list of channels"
 )
 
+# A pattern whose last star is neither escaped nor in a character class. If it matches a prefix, it
+# matches every key with that prefix.
+_OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
 _ONE_CHANNEL: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 _MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
 CHANNEL_COMMANDS: Final = _ONE_CHANNEL | _MANY_CHANNELS | {b"PSUBSCRIBE"}
@@ -240,6 +244,14 @@ class Selector:
                 allowed & needed == needed and matcher(pattern)(key)
                 for pattern, allowed in self.keys.items()
             ]
+        )
+
+    def allows_prefix(self, prefix: bytes, needed: int) -> bool:
+        """Return whether all keys that start with `prefix` certainly have these READ and WRITE bits."""
+        return self.all_keys or any(
+            pattern == b"*" or (_OPEN_ENDED.fullmatch(pattern) and matcher(pattern)(prefix))
+            for pattern, allowed in self.keys.items()
+            if allowed & needed == needed
         )
 
     def _denied_channel(self, name: bytes, argv: Argv) -> Denial | None:

@@ -28,7 +28,8 @@ WRITES: Final = frozenset(
 # In cluster mode, these have no single partition that could keep their reply.
 KEYLESS_WRITES: Final = frozenset(
     """
-    FLUSHALL FLUSHDB FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LOAD FUNCTION|RESTORE SWAPDB
+    FLUSHALL FLUSHDB FT.CREATE FT.DROPINDEX FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LOAD
+    FUNCTION|RESTORE SWAPDB
     """.split()
 )
 # Reads with keys
@@ -70,13 +71,14 @@ _MANY_KEYS: Final = tuple(
     "EXISTS LCS MEMORY MGET OBJECT PFCOUNT SDIFF SINTER SUNION TOUCH XINFO XREAD ZDIFF ZINTER "
     "ZUNION".split()
 )
-KEYLESS_READS: Final = ("DBSIZE", "KEYS", "RANDOMKEY", "SCAN")
+KEYLESS_READS: Final = ("DBSIZE", "FT.INFO", "FT.SEARCH", "FT._LIST", "KEYS", "RANDOMKEY", "SCAN")
 _UNNAMED_KEYS: Final = (
     *KEYLESS_READS,
     "CLUSTERSCAN",
     "EVAL",
     "FCALL",
     "FLUSH",
+    "FT.",
     "SORT_RO",
     "SWAPDB",
 )

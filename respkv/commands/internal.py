@@ -124,6 +124,13 @@ def libraries(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
+@command(name="RESPKV.SETINDEXES", arity=4, flags=WRITE | INTERNAL, group="internal")
+def set_indexes(keyspace: Keyspace, argv: Argv) -> str:
+    """Apply a change to the definitions of search indexes, like RESPKV.LIBRARIES."""
+    keyspace.indexes.change(int(argv[1]), argv[2], argv[3:])
+    return OK
+
+
 @command(name="RESPKV.USERS", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def users(keyspace: Keyspace, argv: Argv) -> str:
     """Apply a change to the ACL users. Arguments: version, operation, its operands.

@@ -43,6 +43,7 @@ NO_MULTI: Final = 1 << 17
 MOVABLE_KEYS: Final = 1 << 18
 ALLOW_BUSY: Final = 1 << 19
 # Our own flags, mostly about how a command is executed.
+INDEXED: Final = 1 << 23  # names an index instead of keys, and may have to wait for it
 CONNECTION: Final = 1 << 24  # the node runs handler(session, argv), which is never logged
 INTERNAL: Final = 1 << 25  # unlisted; only for log entries, unless it is CONNECTION or ADMIN
 MAY_STORE: Final = 1 << 26  # a write only if it stores its result (SORT): see `is_logged`
@@ -51,8 +52,9 @@ HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.
 FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
 EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
 SPECULATIVE: Final = SCRIPT | HOST_DEPENDENT  # the leader executes it before it is logged
+AS_USER: Final = SCRIPT | INDEXED  # its handler checks the permissions of `context.user`
 # A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.
-NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | SCRIPT | NO_MULTI
+NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | AS_USER | NO_MULTI
 
 # Command tips that tell clients a reply can vary even though the data has not changed.
 VARIES: Final = ("nondeterministic_output",)

@@ -15,16 +15,27 @@ _COMMANDS: Final = {
         CLUSTER|CANCELSLOTMIGRATIONS CLUSTER|GETSLOTMIGRATIONS CLUSTER|MIGRATESLOTS
         CLUSTER|MIGRATION CLUSTER|SYNCSLOTS""",
     b"hot key tracking: use `redis-cli --hotkeys` with an LFU policy": b"HOTKEYS",
+    b"aggregation: use FT.SEARCH, and group its results": b"FT.AGGREGATE FT.CURSOR FT.HYBRID",
+    b"suggestions: use FT.SEARCH with a prefix": b"FT.SUGADD FT.SUGDEL FT.SUGGET FT.SUGLEN",
+    b"changing an index: drop it without DD, and create it again": b"FT.ALTER",
     b"Valkey's import mode": b"CLIENT|IMPORT-SOURCE",
 }
 _FEATURES: Final = {name: feature for feature, names in _COMMANDS.items() for name in names.split()}
-_MODULE_PREFIXES: Final = (b"BF.", b"CF.", b"CMS.", b"FT.", b"JSON.", b"TDIGEST.", b"TOPK.", b"TS.")
+_FEATURES_BY_PREFIX: Final = {
+    b"BF.": b"Bloom filters",
+    b"CF.": b"cuckoo filters",
+    b"CMS.": b"count-min sketches",
+    b"FT.": b"search commands other than FT.CREATE, SEARCH, INFO, DROPINDEX and _LIST",
+    b"TDIGEST.": b"t-digests",
+    b"TOPK.": b"top-k lists",
+    b"TS.": b"time series",
+}
 
 
 def explained(error: bytes, name: bytes) -> bytes:
     """Return the error for an unknown command, with the reason if it is left out on purpose."""
     name = name.upper()
-    feature = b"modules" if name.startswith(_MODULE_PREFIXES) else _FEATURES.get(name)
+    feature = _FEATURES.get(name) or _FEATURES_BY_PREFIX.get(name[: name.find(b".") + 1])
     if feature is None:
         return error
     return b"%b (respkv does not support %b)" % (error.rstrip(), feature)

@@ -62,6 +62,11 @@ class Database:
         cached = self.cache.find(key)
         return None if cached is None else cached.value
 
+    def peek(self, key: bytes) -> Value | None:
+        """Like `get`, without caching the key."""
+        position = self.cache.position_of(key)
+        return None if position < 0 else self.cache.item_at(position)[1]
+
     def value_of(self, key: bytes) -> Value:
         """Like `get`, for a key that is known to be stored."""
         return self.stored(key).value

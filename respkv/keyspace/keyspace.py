@@ -24,6 +24,7 @@ from respkv.keyspace.cache.cache import (
     CachedKey,
 )
 from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
@@ -87,7 +88,9 @@ class Keyspace:
         self.context: CommandContext = CommandContext()
         self.node: NodeEnvironment = NodeEnvironment(CommandStats())
         self.local: LocalState = LocalState()
-        self.touched: KeySet | None = None  # collects the keys that entries may have changed
+        # Collects the keys, of any database, that entries may have changed. It has one consumer: a
+        # split in cluster mode, and the search indexes otherwise.
+        self.touched: KeySet | None = None
         self.split_off: Keyspace | None = None  # the child of a split, until it is taken
         # Equal on all replicas:
         self.split: SplitState = SplitState()
@@ -99,6 +102,7 @@ class Keyspace:
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
         self.settings: Settings = Settings()
+        self.indexes: IndexDefinitions = IndexDefinitions()
         self.imports: Imports = Imports()
         self.watches_writes: bool = False  # an import reports or refuses those of clients
         self.restore: RestoreState = RestoreState()
@@ -559,6 +563,8 @@ class Keyspace:
         database = self.databases[db]
         removed = database.size()
         self.restore.note_flush()
+        if db == 0:
+            self.indexes.clear()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
             self.imports, self.watches_writes = Imports(), False
         if self.local.changed is not None:
@@ -644,7 +650,7 @@ class Keyspace:
 
     def used_bytes(self) -> int:
         """Return the estimated memory of the data; see `types/memory_estimate.py`."""
-        total = KEYSPACE_BYTES + self.libraries.bytes
+        total = KEYSPACE_BYTES + self.libraries.bytes + self.local.search_bytes
         if self.has_feed:
             total += self.feed.stream.memory_bytes()
         for database in self.databases:

@@ -37,6 +37,7 @@ class NodeEnvironment:
         self.child_backing: Callable[[int], Backing | None] = _ignore
         # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
         self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
+        self.indexer_of: Callable[[Any], Any] = _ignore  # returns the search indexes of a keyspace
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
         # Receives a script's ACL denial: the user, the kind of denial and the denied object.
@@ -71,6 +72,7 @@ class LocalState:
     def __init__(self) -> None:
         self.stats: KeyStats = KeyStats()
         self.evicted_bytes: int = 0  # never reset: `MemoryGuard` follows its growth
+        self.search_bytes: int = 0  # the estimated memory of the search indexes
         self.flushed_index: int = 0  # of the last entry that emptied a database
         # The node's `eviction_tracker`, or one that OBJECT IDLETIME has started.
         self.accesses: AccessTracker | None = None

@@ -45,6 +45,7 @@ from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.node.script_control import ScriptControl
+from respkv.node.search_service import SearchService
 from respkv.node.shared_settings import SharedSettings
 from respkv.node.stats.counters import NodeStats
 from respkv.node.stats.monitor import Monitors
@@ -88,6 +89,7 @@ class Node:
     # Set by `Process`.
     backups: BackupService
     snapshots: SnapshotScheduler
+    search: SearchService
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
 

@@ -54,6 +54,7 @@ from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
 from respkv.node.runtime.packer import keep_packing
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.search.scheduler import SearchScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
@@ -128,6 +129,7 @@ class Process:
         self._disk_watch = DiskWatch(node)
         self._disk_space = DiskSpace(node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(node)
+        node.search = SearchScheduler(node)
         self._sentinel = SentinelPort(node)
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
@@ -541,6 +543,7 @@ class Process:
             if (collections_due or gc.get_count()[0] > NEW_OBJECTS_MAX) and not waits:
                 collections_due = 0
                 gc.collect(1)
+            self.node.search.tick()
             self.node.close_answered()
 
     def _free_some(self) -> bool:

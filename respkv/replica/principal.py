@@ -14,7 +14,7 @@ from respkv.acl.feed_access import check_feed_access
 from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.import_guard import write_refusal
-from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
+from respkv.commands.table import AS_USER, INTERNAL, TABLE, Argv, Handler, resolve_logged
 from respkv.errors import NOT_RUN, CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import unwrapped
@@ -106,7 +106,7 @@ class Principal:
             if refusal is not None:
                 raise refusal
             is_outdated = self.version < keyspace.users.version
-            if is_outdated and resolve_logged(call).flags & SCRIPT:
+            if is_outdated and resolve_logged(call).flags & AS_USER:
                 return AsUser(self.name, handler)(keyspace, argv)
             return handler(keyspace, argv)
 

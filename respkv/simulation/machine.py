@@ -14,6 +14,7 @@ from respkv.node.cluster import coordinator as product
 from respkv.node.damage_watch import DamageWatch
 from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
+from respkv.node.search.scheduler import SearchScheduler
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
@@ -123,6 +124,7 @@ class Machine(Host):
         self._disk_watch = DiskWatch(self.node)
         self._disk_space = DiskSpace(self.node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(self.node)
+        self.node.search = SearchScheduler(self.node)
         self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
 
     def _open(self, opening: Steps[Wal]) -> None:
@@ -311,6 +313,7 @@ class Machine(Host):
         self.node.snapshots.tick()
         self.storage.trim_cache(self.cache_bytes)
         self._prepare_spare()
+        self.node.search.tick()
         self.node.close_answered()
 
     def _prepare_spare(self) -> None:

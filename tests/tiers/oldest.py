@@ -22,7 +22,9 @@ def oldest_versions() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
     pins = []
-    for needed in map(Requirement, project["dependencies"] + extras["http"] + extras["s3"]):
+    for needed in map(
+        Requirement, project["dependencies"] + extras["http"] + extras["s3"] + extras["search"]
+    ):
         (oldest,) = [each.version for each in needed.specifier if each.operator == ">="]
         if needed.marker is None or needed.marker.evaluate():
             pins.append(f"{needed.name}=={oldest}")
@@ -36,7 +38,7 @@ def run_in(environment: Path, options: list[str]) -> int:
     pins = oldest_versions()
     print(f"installing {' '.join(pins)}", flush=True)
     pip = [sys.executable, "-m", "pip", "--python", python, "install", "-q"]
-    subprocess.run([*pip, "-e", ".[http,s3]", *pins], cwd=ROOT, check=True)
+    subprocess.run([*pip, "-e", ".[http,s3,search]", *pins], cwd=ROOT, check=True)
     # The test tools come from this environment: pip would refuse those that ask for newer versions.
     (packages,) = environment.glob("lib/python*/site-packages")
     tools = [path for path in sys.path if path.endswith("-packages")]

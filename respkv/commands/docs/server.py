@@ -353,7 +353,7 @@ TEXTS: Final = {
         since="5.0.0",
     ),
     "MODULE|LIST": Text(
-        "Return an empty list, because respkv does not support modules",
+        "List JSON and search, which are built in, under the names of their modules",
         since="4.0.0",
     ),
     "MODULE|LOAD": Text(

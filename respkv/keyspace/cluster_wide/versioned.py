@@ -1,4 +1,4 @@
-"""Versioned cluster-wide state: ACL users, function libraries and settings.
+"""Versioned cluster-wide state: ACL users, function libraries, settings and index definitions.
 
 Each change increments the version. The first partition orders the changes, and the others adopt its
 complete state (`respkv/node/routing/propagation.py`). With a single partition this is ordinary

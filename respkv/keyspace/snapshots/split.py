@@ -18,6 +18,8 @@ def split_obstacle(keyspace: Keyspace, layout: Layout | None = None) -> str:
         return "a restore is unfinished: if it has stopped, run the same respkv restore again"
     if any([database.size() for database in keyspace.databases[1:]]):
         return "a database other than 0 has keys"
+    if keyspace.indexes.by_name:
+        return "cluster mode has no search: drop the indexes that FT._LIST shows with FT.DROPINDEX"
     return "" if layout is None else name_obstacle(keyspace, layout)
 
 

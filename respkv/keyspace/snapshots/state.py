@@ -226,6 +226,7 @@ SECTIONS: Final = (
     _versioned(b"F", lambda keyspace: keyspace.libraries),
     _versioned(b"U", lambda keyspace: keyspace.users),
     _versioned(b"G", lambda keyspace: keyspace.settings),
+    _versioned(b"X", lambda keyspace: keyspace.indexes),
     Section(b"P", _dump_split, lambda keyspace, chunk: keyspace.split.load(chunk)),
 )
 _SECTION_OF_TAG: Final = {section.tag: section for section in SECTIONS}

@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.acl.user import User
 from respkv.cluster.redirect import ClientEndpoint
-from respkv.commands.table import SCRIPT, Command
+from respkv.commands.table import AS_USER, Command
 from respkv.config import BufferLimit
 from respkv.node.clients.tracking_prefixes import ClientPrefixes
 from respkv.node.pubsub.broker import Subscriptions
@@ -95,8 +95,8 @@ class Session(Client):
         return self.tracking is not None
 
     def as_user(self, command: Command) -> Command:
-        """Return the command, wrapped so that a script runs with the client's permissions."""
-        if not (command.flags & SCRIPT and self.limited_user):
+        """Return the command, wrapped so that a script or a search runs with the client's permissions."""
+        if not (command.flags & AS_USER and self.limited_user):
             return command
         wrapped = self._as_user.get(command)
         if wrapped is None:

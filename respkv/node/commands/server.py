@@ -38,6 +38,7 @@ from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.config_file import rewrite_config
 from respkv.node.info import info_text, master_of, master_offset, replicas_of
+from respkv.node.info.modules import MODULES
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
 from respkv.node.runtime.snapshot_scheduler import DUE, SAVE
@@ -239,7 +240,8 @@ def command_list(session: Connection, argv: Argv) -> Reply:
     if kind == b"PATTERN":
         return describe.list_reply(pattern=argv[4])
     if kind == b"MODULE":
-        return []
+        groups = [group for name, group, _ in MODULES if name == argv[4]]
+        return describe.list_reply(category=groups[0]) if groups else []
     raise BadSyntax()
 
 

@@ -19,7 +19,7 @@ from respkv.commands.table import (
 from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
-from respkv.node.info import master_of
+from respkv.node.info import master_of, modules
 from respkv.node.runtime.snapshot_scheduler import REWRITE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -30,7 +30,9 @@ _LEADERS: Final = (
     b"ERR the nodes elect their leader automatically: to fail over, stop the leader, and another "
     b"node takes over at once"
 )
-_MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or functions instead"
+_MODULES: Final = (
+    b"ERR modules are not supported: JSON and search are built in; otherwise use Lua scripts (EVAL)"
+)
 
 
 @command(arity=1, flags=_CHANGES, group="server")
@@ -83,8 +85,8 @@ container("MODULE", flags=CONNECTION, group="server")
 
 @command(name="MODULE|LIST", arity=2, flags=_ADMIN, group="server", tips=UNORDERED)
 def module_list(session: Connection, argv: Argv) -> Reply:
-    """Return an empty list: respkv has no modules."""
-    return []
+    """Return the built-in features that clients know as modules."""
+    return modules.module_list(session.node)
 
 
 def _refuse_module(session: Connection, argv: Argv) -> Reply:

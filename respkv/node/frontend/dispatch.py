@@ -10,7 +10,9 @@ from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.table import (
     ADMIN,
+    AS_USER,
     CONNECTION,
+    INDEXED,
     INTERNAL,
     MAY_REPLICATE,
     NO_AUTH,
@@ -333,11 +335,7 @@ class Dispatcher(Session):
         elif self.awaited_message and name.endswith(b"SUBSCRIBE"):
             # Its earlier messages must find the subscriptions that it had when it sent them.
             self._retry_soon(command, argv)
-        elif (
-            command.flags & (CONNECTION | SCRIPT)
-            and name != b"MULTI"
-            and node.mode.intercept_command(self, command, argv, sent)
-        ):
+        elif command.flags & (CONNECTION | AS_USER) and self._is_intercepted(command, argv, sent):
             return
         elif transaction is not None and name not in (b"DISCARD", b"RESET", b"QUIT"):
             self.multi.queue(self, transaction, command, argv)
@@ -349,6 +347,13 @@ class Dispatcher(Session):
             self._submit(command, argv)
         if not self._is_deferred:
             self._end_caching(name)
+
+    def _is_intercepted(self, command: Command, argv: Argv, sent: Argv) -> bool:
+        """Return whether a service of the node has answered, deferred or taken over a command."""
+        node = self.node
+        if command.flags & INDEXED:
+            return node.search.intercept(self, command, argv, sent)
+        return command.name != b"MULTI" and node.mode.intercept_command(self, command, argv, sent)
 
     def _end_caching(self, name: bytes) -> None:
         """End CLIENT CACHING after a command has run or was refused, unless that is CLIENT too."""

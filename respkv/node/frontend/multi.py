@@ -10,6 +10,7 @@ from respkv.commands.table import (
     ALLOW_BUSY,
     CONNECTION,
     DENYOOM,
+    INDEXED,
     MAY_STORE,
     NO_MULTI,
     PUBSUB,
@@ -70,11 +71,13 @@ class Multi:
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
         self._selects = False  # a queued command is SELECT
         self._reads = False  # a queued data command is not a write
+        self._uses_index = False  # a queued command is INDEXED
 
     def begin(self, session: Session) -> None:
         """Start queueing commands, for MULTI."""
         session.transaction = Transaction(session)
         self.is_broken = self.runs_alone = self.needs_recheck = self._selects = self._reads = False
+        self._uses_index = False
 
     def end(self, session: Session) -> None:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
@@ -146,7 +149,10 @@ class Multi:
                 command = node.tracking.with_tracking(session, command)
             self.runs_alone |= runs_alone(command)
             transaction.has_scripts |= flags & SCRIPT != 0 or command.name.startswith(b"SCRIPT|")
-            transaction.is_speculative |= flags & SPECULATIVE != 0
+            if flags & INDEXED:
+                self._uses_index = True
+            else:
+                transaction.is_speculative |= flags & SPECULATIVE != 0
             transaction.commands.append((command.in_transaction or command.handler, argv, local))
             if not local:
                 self._raws.append(encode_command(argv))
@@ -204,6 +210,9 @@ class Multi:
         if len(argv) > 1:
             self._add_ticket(session, transaction, argv)
             argv = [b"EXEC"]
+        if self._uses_index:
+            _run_indexed_as_user(session, transaction)
+            transaction.is_speculative |= transaction.writes  # otherwise nothing is logged
         is_awaited = self.runs_alone
         if transaction.has_scripts:
             if self.runs_alone and transaction.is_speculative and transaction.writes:
@@ -302,6 +311,13 @@ def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
 def runs_alone(command: Command) -> bool:
     """Return whether a command may run only while its client has no other command in flight."""
     return command.flags & PUBSUB != 0 or command.name in CHANGES_REPLIES
+
+
+def _run_indexed_as_user(session: Session, transaction: Transaction) -> None:
+    for position, (_, argv, local) in enumerate(transaction.commands):
+        command = lookup(argv[0])
+        if not local and command is not None and command.flags & INDEXED:
+            transaction.commands[position] = session.as_user(command).handler, argv, False
 
 
 def _select_after(session: Session, transaction: Transaction, selects: bool) -> None:

@@ -14,6 +14,7 @@ from respkv.node.host.systemd import notify_address
 from respkv.node.info.clients import clients_fields
 from respkv.node.info.keyspace import keyspace_fields
 from respkv.node.info.memory import memory_fields
+from respkv.node.info.modules import modules_fields, search_fields
 from respkv.node.info.stats import stats_fields
 from respkv.node.info.storage import storage_fields
 from respkv.node.node import Node
@@ -282,10 +283,6 @@ def _tls(node: Node) -> Fields:
     }
 
 
-def _modules(node: Node) -> Fields:
-    return {}
-
-
 def _errorstats(node: Node) -> Fields:
     return {
         f"errorstat_{name}": f"count={count}" for name, count in sorted(node.stats.errors.items())
@@ -376,7 +373,7 @@ _SECTIONS: Final = {
     "stats": stats_fields,
     "replication": _replication,
     "cpu": _cpu,
-    "modules": _modules,
+    "modules": modules_fields,
     "commandstats": _commandstats,
     "errorstats": _errorstats,
     "latencystats": _latencystats,
@@ -384,6 +381,7 @@ _SECTIONS: Final = {
     "tls": _tls,
     "respkv": _respkv,
     "storage": storage_fields,
+    "search": search_fields,
     "partitions": _partitions,
     "activity": _activity,
     "keyspace": keyspace_fields,
@@ -409,6 +407,8 @@ def info_text(node: Node, wanted: list[str]) -> str:
             if not found and name in _OMITTED_IF_EMPTY:
                 continue
             lines = [f"# {_TITLES.get(name, name.capitalize())}"]
-            lines += [_line(f"{key}:{value}") for key, value in found.items()]
+            for key, value in found.items():
+                repeats = value if isinstance(value, tuple) else (value,)
+                lines += [_line(f"{key}:{each}") for each in repeats]
             blocks.append("\r\n".join(lines) + "\r\n")
     return "\r\n".join(blocks)

@@ -13,7 +13,7 @@ import struct
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import PUBSUB, READONLY, SCRIPT, Argv, lookup
+from respkv.commands.table import AS_USER, PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import unwrapped
@@ -149,7 +149,7 @@ def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     handler: Handler = command.handler
     if is_tracking and flags & (READONLY | SCRIPT):
         handler = TrackedRead(handler, flags & SCRIPT != 0, _Read)
-    return AsUser(user, handler) if user and flags & SCRIPT else handler
+    return AsUser(user, handler) if user and flags & AS_USER else handler
 
 
 def _calls_of(item: Item) -> list[tuple[Handler, Argv]]:

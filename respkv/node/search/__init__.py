@@ -1,0 +1,1 @@
+"""Search on a node: indexing in the background, and the clients that wait for it."""

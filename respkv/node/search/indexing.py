@@ -1,0 +1,105 @@
+"""The background task that builds a node's indexes, and keeps them current."""
+
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Keyspace
+from respkv.node.search.extra import import_index
+from respkv.replica.runtime import Runtime
+from respkv.search.indexer import INLINE_WORK_MAX, STEP_WORK, FreeSome, Indexer, NewIndex
+from respkv.steps import Prefetch, Steps
+
+logger = logging.getLogger("respkv")
+
+BACKLOG_MAX: Final = 100_000  # keys; from here on, writes proceed at the rate of indexing
+
+
+class Indexing:
+    """Owns the node's `Indexer`, which exists only while an index is defined.
+
+    `stepped` is called after each step. It returns whether a client waits for the backlog.
+    """
+
+    def __init__(
+        self, runtime: Runtime, keyspace: Callable[[], Keyspace], stepped: Callable[[], bool]
+    ) -> None:
+        self.index_class: NewIndex | bytes | None = None  # the result of `import_index`
+        self.indexer: Indexer | None = None
+        self._runtime = runtime
+        self._keyspace = keyspace
+        self._stepped = stepped
+        self._is_running = False
+
+    def indexer_of(self, keyspace: Keyspace) -> Indexer:
+        """Return the indexer of the node's keyspace, which has collected all changes.
+
+        Raises:
+            CommandError: the extra is missing.
+        """
+        indexer = self.indexer
+        if indexer is None or not indexer.follows(keyspace):
+            self._close(keyspace)
+            new = self.index_class = self.index_class or import_index()
+            if isinstance(new, bytes):
+                raise CommandError(new)
+            indexer = self.indexer = Indexer(keyspace, new, self._free)
+        indexer.collect()
+        return indexer
+
+    def update(self) -> Indexer | None:
+        """Like `indexer_of`; None while there is no index, or the extra is not imported."""
+        keyspace = self._keyspace()
+        if not (keyspace.indexes.by_name and callable(self.index_class)):
+            self._close(keyspace)
+            return None
+        return self.indexer_of(keyspace)
+
+    def start(self) -> None:
+        """Start the task, unless it runs already or there is no index."""
+        if self._is_running or not (self.indexer or self._keyspace().indexes.by_name):
+            return
+        self._is_running = True
+        if self.index_class is None:
+            self._runtime.run_blocking(self._import, lambda _: self._resume())
+        else:
+            self._resume()
+
+    def _import(self) -> None:
+        self.index_class = import_index()
+        if isinstance(self.index_class, bytes):
+            logger.warning("%s", self.index_class.removeprefix(b"ERR ").decode())
+
+    def _resume(self) -> None:
+        self._runtime.run_steps(self._run())
+
+    def _run(self) -> Steps[None]:
+        yield 0
+        backlog_max = None
+        while indexer := self.update():
+            if backlog_max is not None:  # backpressure: index as much as was written meanwhile
+                indexer.drain(INLINE_WORK_MAX, backlog_max)
+            work = indexer.drain(STEP_WORK)
+            builds = indexer.builds()
+            step = indexer.build_some(builds[0]) if builds else 0
+            indexer.count_memory()
+            is_awaited, backlog = self._stepped(), indexer.backlog_size()
+            backlog_max = backlog if is_awaited else max(backlog, BACKLOG_MAX)
+            if isinstance(step, Prefetch):
+                self._runtime.prefetch(step.probe, self._resume)
+                return
+            if not (work or builds):
+                break
+            yield 0
+        self._is_running = False
+        self._stepped()
+
+    def _close(self, keyspace: Keyspace) -> None:
+        if self.indexer is not None:
+            self.indexer.close()
+            self.indexer = None
+            keyspace.local.search_bytes = 0
+
+    def _free(self, free_some: FreeSome) -> None:
+        self._runtime.run_steps(0 for _ in iter(free_some, False))

@@ -1,0 +1,19 @@
+"""The interface through which the node uses `node/search`, which imports the node itself."""
+
+from typing import Protocol
+
+from respkv.commands.table import Argv, Command
+from respkv.node.clients.session import Session
+
+
+class SearchService(Protocol):
+    """Keeps the node's indexes current, and schedules the commands that use them."""
+
+    def tick(self) -> None:
+        """Index what has changed. Followers do so too, so that a new leader is ready."""
+
+    def pending_keys(self) -> int:
+        """Return how many keys must still be examined before all indexes are current."""
+
+    def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
+        """Return whether an INDEXED command has been answered, deferred or taken over."""

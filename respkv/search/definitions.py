@@ -1,0 +1,169 @@
+"""The commands that create, list and drop indexes. They need no index, and so not the extra."""
+
+from functools import lru_cache
+from typing import Final
+
+from respkv.acl import selector
+from respkv.commands.common.effects import run_logged
+from respkv.commands.generic.once import remember, revived
+from respkv.commands.table import (
+    DENYOOM,
+    HOST_DEPENDENT,
+    INDEXED,
+    INTERNAL,
+    READONLY,
+    UNORDERED,
+    WRITE,
+    Argv,
+    command,
+    resolve,
+)
+from respkv.errors import BadSyntax, CommandError, quoted
+from respkv.keyspace.cluster_wide.indexes import pack_definition
+from respkv.keyspace.cluster_wide.versioned import DROP, PUT
+from respkv.keyspace.keyspace import Keyspace
+from respkv.scripts.as_user import permissions_in
+from respkv.search.documents import has_type
+from respkv.search.schema import Schema, parse_schema
+from respkv.semantics import SEARCH_SEMANTICS
+from respkv.wire.reply import OK, Reply, SetReply
+
+INDEXES_MAX: Final = 1_000
+DEFINITION_BYTES_MAX: Final = 256 << 10
+DROP_STEP_KEYS: Final = 1_000  # that FT.DROPINDEX DD examines for one log entry
+DROP_AT_ONCE_KEYS: Final = 50_000  # likewise in a transaction or a script
+
+IN_CLUSTER_MODE: Final = b"ERR respkv does not support search in cluster mode; use replicated mode or a standalone server"
+OTHER_DATABASE: Final = b"ERR indexes cover only database 0; send SELECT 0 first"
+NOT_AT_ONCE: Final = (
+    b"ERR the database has too many keys for DD in a transaction or a script; send FT.DROPINDEX by "
+    b"itself"
+)
+DENIED: Final = (
+    b"NOPERM this user may not access all keys of the index. It needs %b~PREFIX* for each of the "
+    b"index's prefixes"
+)
+_CHANGES: Final = WRITE | HOST_DEPENDENT | INDEXED
+
+
+@command(name="FT.CREATE", arity=-5, flags=_CHANGES | DENYOOM, group="search",
+         since=SEARCH_SEMANTICS)  # fmt: skip
+def create(keyspace: Keyspace, argv: Argv) -> Reply:
+    _check_database(keyspace)
+    if argv[1] in keyspace.indexes.by_name:
+        raise CommandError(b"Index already exists")
+    if len(keyspace.indexes.by_name) >= INDEXES_MAX:
+        raise CommandError(b"ERR there can be at most %d indexes; drop one first" % INDEXES_MAX)
+    packed = pack_definition(argv[1:])
+    if len(packed) > DEFINITION_BYTES_MAX:
+        raise CommandError(b"ERR the definition of an index is limited to 256 KiB")
+    _check_access(keyspace, argv, parse_schema(argv[2:]), selector.READ)
+    return _change(keyspace, PUT, packed)
+
+
+@command(name="FT.DROPINDEX", arity=-2, flags=_CHANGES, group="search", categories=("dangerous",),
+         since=SEARCH_SEMANTICS)  # fmt: skip
+def drop_index(keyspace: Keyspace, argv: Argv) -> Reply:
+    if deletes_documents(argv):
+        schema = checked_schema(keyspace, argv, selector.READ | selector.WRITE)
+        if keyspace.size() > DROP_AT_ONCE_KEYS:
+            raise CommandError(NOT_AT_ONCE)
+        _delete_documents(keyspace, schema, 0, keyspace.size())
+    elif argv[2:] in ([], [b""]):  # older versions of redis-py send the empty argument
+        checked_schema(keyspace, argv, selector.READ)
+    else:
+        raise BadSyntax
+    return _change(keyspace, DROP, argv[1])
+
+
+@command(name="RESPKV.DROPSTEP", arity=-3, flags=_CHANGES | INTERNAL, group="internal")
+def drop_step(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Run one step of FT.DROPINDEX DD; return the next cursor, or the command's own reply.
+
+    Arguments: index, cursor, and the client, ticket and checksum of any RESPKV.ONCE. As in SCAN,
+    the cursor is a position that goes down, so no key that exists all along is missed.
+    """
+    ticket = argv[3:]
+    if ticket and (result := keyspace.requests.find(ticket[0], ticket[1], int(ticket[2]))):
+        return revived(result.reply)
+    call = [b"FT.DROPINDEX", argv[1], b"DD"]
+    schema = checked_schema(keyspace, call, selector.READ | selector.WRITE)
+    end = min(int(argv[2]), keyspace.size())
+    start = max(0, end - DROP_STEP_KEYS)
+    _delete_documents(keyspace, schema, start, end)
+    if start:
+        return start
+    _change(keyspace, DROP, argv[1])
+    if ticket:
+        remember(keyspace, argv[2:], int(ticket[2]), OK, False)
+    return OK
+
+
+@command(name="FT._LIST", arity=1, flags=READONLY, group="search", tips=UNORDERED,
+         since=SEARCH_SEMANTICS)  # fmt: skip
+def list_indexes(keyspace: Keyspace, argv: Argv) -> Reply:
+    return SetReply(list(keyspace.indexes.by_name))
+
+
+@command(name="RESPKV.INDEXES", arity=1, flags=READONLY, group="search", since=SEARCH_SEMANTICS)
+def list_definitions(keyspace: Keyspace, argv: Argv) -> Reply:
+    return [[name, *arguments] for name, arguments in keyspace.indexes.by_name.items()]
+
+
+def deletes_documents(argv: Argv) -> bool:
+    """Return whether a call of FT.DROPINDEX has the option DD."""
+    return len(argv) == 3 and argv[2].upper() == b"DD"
+
+
+def checked_schema(keyspace: Keyspace, argv: Argv, access: int) -> Schema:
+    """Return the schema of the index argv[1], if the caller has this access to all its keys.
+
+    Raises:
+        CommandError: otherwise.
+    """
+    _check_database(keyspace)
+    arguments = keyspace.indexes.by_name.get(argv[1])
+    if arguments is None:  # clients look for one phrase or the other
+        raise CommandError(b"Unknown index name: no such index '%b'" % quoted(argv[1][:128]))
+    schema = _schema_of(*arguments)
+    _check_access(keyspace, argv, schema, access)
+    return schema
+
+
+@lru_cache(maxsize=INDEXES_MAX)
+def _schema_of(*arguments: bytes) -> Schema:
+    return parse_schema(list(arguments))
+
+
+def _check_database(keyspace: Keyspace) -> None:
+    if keyspace.node.in_cluster or keyspace.split.partitions:
+        raise CommandError(IN_CLUSTER_MODE)
+    if keyspace.db_index:
+        raise CommandError(OTHER_DATABASE)
+
+
+def _check_access(keyspace: Keyspace, argv: Argv, schema: Schema, access: int) -> None:
+    """Require all keys, since totals and scores would reveal documents that were filtered out."""
+    user = permissions_in(keyspace, keyspace.context.user)
+    if user is not None and not any(
+        each.denial(resolve(argv), argv) is None
+        and all(each.allows_prefix(prefix, access) for prefix in schema.prefixes)
+        for each in (user.root, *user.selectors)
+    ):
+        raise CommandError(DENIED % (b"%R" if access == selector.READ else b""))
+
+
+def _change(keyspace: Keyspace, action: bytes, item: bytes) -> Reply:
+    version = b"%d" % (keyspace.indexes.version + 1)
+    return run_logged(keyspace, [b"RESPKV.SETINDEXES", version, action, item])
+
+
+def _delete_documents(keyspace: Keyspace, schema: Schema, start: int, end: int) -> None:
+    database = keyspace.databases[0]
+    keys = [
+        key
+        for position, key in enumerate(database.copy_keys(start, end), start)
+        if key.startswith(schema.prefixes) and has_type(schema, database.item_at(position)[1])
+    ]
+    if keys:
+        run_logged(keyspace, [b"DEL", *reversed(keys)])
