@@ -1,0 +1,76 @@
+"""No user finds or deletes a key that it may not access."""
+
+import pytest
+
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.search.test_consistency import MANY, fill
+
+CREATE = "FT.CREATE idx PREFIX 2 doc: secret: SCHEMA n NUMERIC"
+SEARCH = "FT.SEARCH idx * NOCONTENT"
+CALL = '"return redis.pcall(unpack(ARGV))" 0'
+
+
+@pytest.fixture
+def group():
+    with SimulatedReplicatedCluster() as group:
+        assert InlineClient(group.leader()).pipeline(CREATE, "HSET secret:1 n 1") == [b"OK", 1]
+        yield group
+
+
+def set_rules(group, rules):
+    assert InlineClient(group.leader())(f"ACL SETUSER ann reset on >pw {rules}") == b"OK"
+
+
+def replies_on_every_path(client, line):
+    seconds, microseconds = map(int, client("TIME"))
+    return [
+        client(line),
+        client(f"RESPKV.ONCE me {seconds * 10**6 + microseconds} {line}"),
+        client(f"EVAL {CALL} {line}"),
+        client.pipeline("EVAL return 0", line)[-1],
+        client.pipeline("MULTI", line, "EXEC")[-1][0],
+        client.pipeline("MULTI", line, "DEL doc:none", "EXEC")[-1][0],
+    ]
+
+
+def test_a_search_needs_all_prefixes(group):
+    for rules, is_allowed in {
+        "~doc:* ~secret:*": True,
+        "~doc:* %R~s*": True,
+        "~doc:* (%R~* +ft.search)": True,
+        "~doc:*": False,
+        "~doc:* ~secret:?": False,
+        "~doc:* ~secret:1*": False,
+        "~doc:* %W~secret:*": False,
+        "~doc:* (~* +set)": False,
+    }.items():
+        set_rules(group, f"+@all {rules}")
+        for node in (group.leader(), group.followers()[0]):
+            for reply in replies_on_every_path(InlineClient(node, "ann pw"), SEARCH):
+                assert reply == [1, b"secret:1"] if is_allowed else "NOPERM" in str(reply), rules
+
+
+def test_the_other_commands_need_them_too(group):
+    set_rules(group, "+@all ~doc:*")
+    client = InlineClient(group.followers()[0], "ann pw")
+    for line in ("FT.INFO idx", "FT.DROPINDEX idx", "FT.CREATE all SCHEMA n TAG"):
+        assert ["NOPERM" in str(each) for each in replies_on_every_path(client, line)] == [True] * 6
+    assert client("FT.CREATE own PREFIX 1 doc: SCHEMA n TAG") == b"OK"
+
+
+def test_dd_needs_write_access(group):
+    set_rules(group, "+@all ~doc:* %R~*")
+    fill(InlineClient(group.leader()))
+    for node in (group.leader(), group.followers()[0]):
+        replies = replies_on_every_path(InlineClient(node, "ann pw"), "FT.DROPINDEX idx DD")
+        assert ["NOPERM" in str(each) for each in replies] == [True] * 6
+    assert group.leader().call("DBSIZE") == MANY + 1
+
+
+def test_a_revocation_applies_to_a_queued_search(group):
+    set_rules(group, "+@all ~* &*")
+    client = InlineClient(group.followers()[0], "ann pw")
+    assert client.pipeline("MULTI", SEARCH) == [b"OK", b"QUEUED"]
+    set_rules(group, "+@all ~doc:*")
+    assert "NOPERM" in str(client("EXEC"))
