@@ -19,6 +19,7 @@ MODULES = {
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("pair_rounds", "progress", "raft", "read_rounds", "ready"),
     ),
+    "json/": ("budget", "declarations", "paths", "reads", "writes"),
     "keyspace/": (
         *("blocked", "command_stats", "context", "counters", "database", "expires"),
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "slots"),
@@ -31,7 +32,7 @@ MODULES = {
     "keyspace/snapshots/": ("chunk_format",),
     "keyspace/strings/": ("integers",),
     "keyspace/types/": (
-        *("encoding_limits", "feed", "field_deadlines", "hash"),
+        *("document", "encoding_limits", "feed", "field_deadlines", "hash"),
         *("indexed_set", "list", "list_block", "memory_estimate", "set"),
         *("stream", "stream_node", "values", "zset", "zset_index"),
     ),

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.acl.file import AclFile
-from respkv.acl.newer_commands import name_newer_commands, without_newer_commands
+from respkv.acl.newer_commands import named_semantics, without_newer_commands
 from respkv.acl.selector import BadRule
 from respkv.acl.user import Unmatched, User, joined_selectors
 from respkv.commands.common.effects import run_logged
@@ -33,7 +33,7 @@ def upgrade_error(argv: Argv, semantics: int) -> bytes:
     """Return the error if one of these commands needs newer semantics; otherwise empty bytes."""
     if semantics < ACL_SEMANTICS:
         return NEED_UPGRADE
-    if semantics < NEWER_COMMANDS_SEMANTICS and name_newer_commands(argv[2:]):
+    if semantics < max(named_semantics(argv[2:])):
         return NAMES_NEWER_COMMAND
     return b""
 
@@ -53,12 +53,11 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
     name = argv[1]
     user = User(keyspace.users.rules.get(name, argv[2]))
     apply_rules(user, argv[3:])
-    rules = user.describe()
-    if keyspace.context.semantics < NEWER_COMMANDS_SEMANTICS:
-        # The sender has checked this, but it may have learned of the upgrade before this leader.
-        if name_newer_commands([keyspace.users.rules.get(name, b""), *argv[3:]]):
-            raise CommandError(NAMES_NEWER_COMMAND)
-        rules = without_newer_commands(rules)
+    semantics = keyspace.context.semantics
+    # The sender has checked this, but it may have learned of the upgrade before this leader.
+    if semantics < max(named_semantics([keyspace.users.rules.get(name, b""), *argv[3:]])):
+        raise CommandError(NAMES_NEWER_COMMAND)
+    rules = without_newer_commands(user.describe(), semantics)
     return _change(keyspace, PUT, [name + b" " + rules])
 
 
@@ -70,9 +69,9 @@ def delete_users(keyspace: Keyspace, argv: Argv) -> str:
 
 def load_command(file: AclFile, reason: bytes, semantics: int) -> Argv:
     """Return the RESPKV.LOADUSERS command for an ACL file."""
-    users = file.rules
-    if semantics < NEWER_COMMANDS_SEMANTICS and not file.names_newer_commands:
-        users = {name: without_newer_commands(rules) for name, rules in users.items()}
+    if file.names_newer_commands:  # they stay, so that the file is refused before the upgrade
+        semantics = max(semantics, NEWER_COMMANDS_SEMANTICS)
+    users = {name: without_newer_commands(rules, semantics) for name, rules in file.rules.items()}
     items = [name + b" " + rules for name, rules in users.items()]
     return [b"RESPKV.LOADUSERS", reason, file.digest, *items]
 

@@ -12,8 +12,11 @@ from typing import Final
 
 from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import commands
+from respkv.commands.table import Command, lookup
+from respkv.semantics import JSON_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SEARCH_SEMANTICS
 
 _COMMAND_RULE: Final = re.compile(rb"(?:^|\s)\(?[+-]([^\s)]+)")
+_NEWER_CATEGORIES: Final = {"json": JSON_SEMANTICS, "search": SEARCH_SEMANTICS}
 
 
 @cache
@@ -22,10 +25,16 @@ def _older_peers() -> dict[bytes, set[bytes]]:
     declared = [part for one in commands() for part in (one, *one.subcommands.values())]
     older = [each for each in declared if each.name in RELEASED_NAMES]
     return {
-        command.name: {each.name for each in older if each.categories == command.categories}
+        command.name: {each.name for each in older if _is_peer(each, command)}
         for command in declared
         if command.name not in RELEASED_NAMES
     }
+
+
+def _is_peer(older: Command, newer: Command) -> bool:
+    if newer.group in _NEWER_CATEGORIES:
+        return {*older.categories, newer.group}.issuperset(newer.categories)
+    return older.categories == newer.categories
 
 
 def granted_only_by_name(allowed: set[bytes]) -> set[bytes]:
@@ -37,17 +46,21 @@ def granted_only_by_name(allowed: set[bytes]) -> set[bytes]:
     }
 
 
-def without_newer_commands(rules: bytes) -> bytes:
-    """Return normalized rules in a form that release 0.2.0 can parse."""
-    return _COMMAND_RULE.sub(lambda rule: b"" if _is_newer(rule[1]) else rule[0], rules)
+def without_newer_commands(rules: bytes, semantics: int) -> bytes:
+    """Return normalized rules in a form that a release with these semantics can parse."""
+    return _COMMAND_RULE.sub(lambda rule: b"" if _since(rule[1]) > semantics else rule[0], rules)
 
 
-def name_newer_commands(rules: list[bytes]) -> bool:
-    """Return whether any of the rules names a newer command."""
+def named_semantics(rules: list[bytes]) -> set[int]:
+    """Return the semantics that introduced each command or category in the rules, and 0."""
     not_passwords = [rule for rule in rules if not rule.startswith((b">", b"<"))]
-    return any(map(_is_newer, _COMMAND_RULE.findall(b" ".join(not_passwords))))
+    return {0, *map(_since, _COMMAND_RULE.findall(b" ".join(not_passwords)))}
 
 
-def _is_newer(name: bytes) -> bool:
-    name = name.upper()
-    return name in _older_peers() or name.partition(b"|")[0] in _older_peers()
+def _since(name: bytes) -> int:
+    if name.startswith(b"@"):
+        return _NEWER_CATEGORIES.get(name[1:].lower().decode(errors="replace"), 0)
+    command = lookup(name.partition(b"|")[0])
+    if command is None or _older_peers().keys().isdisjoint((name.upper(), command.name)):
+        return 0
+    return max(command.since, NEWER_COMMANDS_SEMANTICS)

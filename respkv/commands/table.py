@@ -62,7 +62,7 @@ UNORDERED: Final = ("nondeterministic_output_order",)
 
 ACL_CATEGORIES: Final = (
     "keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin "
-    "fast slow blocking dangerous connection transaction scripting"
+    "fast slow blocking dangerous connection transaction scripting json search"
 ).split()
 _GROUP_CATEGORIES: Final = {
     "generic": "keyspace",
@@ -79,6 +79,8 @@ _GROUP_CATEGORIES: Final = {
     "bitmap": "bitmap",
     "geo": "geo",
     "stream": "stream",
+    "json": "json",
+    "search": "search",
 }
 
 
@@ -123,6 +125,8 @@ class Command:
         self.check: Check | None = check
         self.inner: Command | None = None  # of a wrapper: the command that argv[inner_at:] calls
         self.inner_at = 0
+        # Of a HOST_DEPENDENT command: whether a call may be logged as it is.
+        self.is_deterministic: Callable[[Argv], bool] | None = None
 
     def with_handler(self, handler: Handler) -> "Command":
         """Return a copy of this command with another handler."""
@@ -142,7 +146,16 @@ class Command:
         )
         other.display_name = self.display_name
         other.inner, other.inner_at = self.inner, self.inner_at
+        other.is_deterministic = self.is_deterministic
         return other
+
+    def is_speculative(self, argvs: list[Argv]) -> bool:
+        """Return whether the leader must execute any of these calls before it is logged."""
+        if not self.flags & SPECULATIVE:
+            return False
+        if self.inner is not None and self.inner.is_deterministic is not None:
+            return self.inner.is_speculative([argv[self.inner_at :] for argv in argvs])
+        return self.is_deterministic is None or not all(map(self.is_deterministic, argvs))
 
     def needs_upgrade(self, argument_count: int, semantics: int) -> bool:
         """Return whether a node that knows only `semantics` would not resolve such a call."""

@@ -13,11 +13,12 @@ EVICTED: Final = 1 << 7
 STREAM: Final = 1 << 8
 KEY_MISS: Final = 1 << 9
 NEW: Final = 1 << 10
+MODULE: Final = 1 << 11
 
 _OF_LETTERS: Final = {
     "g": GENERIC, "$": STRING, "l": LIST, "s": SET, "h": HASH, "z": SORTED_SET, "x": EXPIRED,
-    "e": EVICTED, "t": STREAM, "m": KEY_MISS, "n": NEW,
-    "A": GENERIC | STRING | LIST | SET | HASH | SORTED_SET | EXPIRED | EVICTED | STREAM,
+    "e": EVICTED, "t": STREAM, "m": KEY_MISS, "n": NEW, "d": MODULE,
+    "A": GENERIC | STRING | LIST | SET | HASH | SORTED_SET | EXPIRED | EVICTED | STREAM | MODULE,
 }  # fmt: skip
 
 

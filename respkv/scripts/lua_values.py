@@ -16,6 +16,7 @@ from respkv.wire.reply import (
     NullArray,
     PairMap,
     Pairs,
+    PerProtocol,
     Reply,
     SetReply,
     Verbatim,
@@ -115,6 +116,8 @@ def _describe(reply: Reply, resp: int, words: Words) -> None:
         words += (VERBATIM, reply.text_format, reply.text) if resp == 3 else (reply.text,)
     elif isinstance(reply, SetReply):
         _describe_list(reply.items, resp, words, SET if resp == 3 else 0)
+    elif isinstance(reply, PerProtocol):
+        _describe(reply.build(resp), resp, words)
     else:
         _describe_pairs(reply, resp, words)
 

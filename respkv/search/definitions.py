@@ -29,7 +29,7 @@ from respkv.semantics import SEARCH_SEMANTICS
 from respkv.wire.reply import OK, Reply, SetReply
 
 INDEXES_MAX: Final = 1_000
-DEFINITION_BYTES_MAX: Final = 256 << 10
+NAME_BYTES_MAX: Final = 1_024
 DROP_STEP_KEYS: Final = 1_000  # that FT.DROPINDEX DD examines for one log entry
 DROP_AT_ONCE_KEYS: Final = 50_000  # likewise in a transaction or a script
 
@@ -54,11 +54,10 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
         raise CommandError(b"Index already exists")
     if len(keyspace.indexes.by_name) >= INDEXES_MAX:
         raise CommandError(b"ERR there can be at most %d indexes; drop one first" % INDEXES_MAX)
-    packed = pack_definition(argv[1:])
-    if len(packed) > DEFINITION_BYTES_MAX:
-        raise CommandError(b"ERR the definition of an index is limited to 256 KiB")
+    if len(argv[1]) > NAME_BYTES_MAX:
+        raise CommandError(b"ERR the name of an index may have at most %d bytes" % NAME_BYTES_MAX)
     _check_access(keyspace, argv, parse_schema(argv[2:]), selector.READ)
-    return _change(keyspace, PUT, packed)
+    return _change(keyspace, PUT, pack_definition(argv[1:]))
 
 
 @command(name="FT.DROPINDEX", arity=-2, flags=_CHANGES, group="search", categories=("dangerous",),

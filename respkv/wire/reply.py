@@ -22,6 +22,7 @@ CommandError              error              error
 SteppedReply              what its steps return
 ArrayInParts              array              array
 EncodedReply              its bytes
+PerProtocol               what it builds for each version
 """
 
 from collections.abc import Callable, Sequence
@@ -172,6 +173,13 @@ class EncodedReply:
     def __init__(self, encoded: bytes, in_resp3: bytes = b"") -> None:
         self.encoded = encoded
         self.in_resp3 = in_resp3 or encoded
+
+
+class PerProtocol:
+    """A reply whose shape depends on the protocol version; `build` must use immutable data only."""
+
+    def __init__(self, build: Callable[[int], Reply]) -> None:
+        self.build = build
 
 
 class Several:
@@ -334,6 +342,8 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         encode_items(reply.items, resp, parts)
     elif isinstance(reply, Several):
         encode_items(reply.items, resp, parts)
+    elif isinstance(reply, PerProtocol):
+        encode_into(reply.build(resp), resp, parts)
     elif isinstance(reply, SteppedReply):
         parts.append(encode(reply.finish(), resp))
     elif isinstance(reply, EncodedReply):

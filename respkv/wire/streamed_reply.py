@@ -12,6 +12,7 @@ from respkv.wire.reply import (
     MapReply,
     PairMap,
     Pairs,
+    PerProtocol,
     Replies,
     Reply,
     SetReply,
@@ -58,6 +59,8 @@ class StreamedReply:
 
     def _prepare(self, reply: Reply) -> None:
         count = 0
+        if isinstance(reply, PerProtocol):
+            reply = reply.build(self._resp)
         if isinstance(reply, ArrayInParts):
             self._header = b"*%d\r\n" % reply.count
             self._parts, self._unfetched = reply, reply.count

@@ -52,7 +52,9 @@ def test_every_kind_of_change_is_seen(client, commands, found):
 
 def test_transactions_and_scripts_see_their_own_writes(group):
     client = InlineClient(group.followers()[0])
-    replies = client.pipeline("MULTI", CREATE, "HSET doc:a color red", RED, "DEL doc:a", RED, "EXEC")
+    replies = client.pipeline(
+        "MULTI", CREATE, "HSET doc:a color red", RED, "DEL doc:a", RED, "EXEC"
+    )
     assert replies[-1] == [b"OK", 1, [1, b"doc:a"], 1, [0]]
     script = "redis.call('HSET', 'doc:b', 'color', 'red') return redis.call(unpack(ARGV))"
     assert client(f'EVAL "{script}" 0 {RED}') == [1, b"doc:b"]
@@ -71,7 +73,13 @@ def test_expired_keys_and_fields_are_not_found_before_the_sweep():
         group.advance(1.1)
         red = [b"color", b"red"]
         for each in clients:
-            assert each("FT.SEARCH idx @color:{red}") == [2, b"doc:c", [*red, b"n", b"1"], b"doc:d", red]
+            assert each("FT.SEARCH idx @color:{red}") == [
+                2,
+                b"doc:c",
+                [*red, b"n", b"1"],
+                b"doc:d",
+                red,
+            ]
 
 
 def test_a_search_waits_for_a_build_and_sees_the_writes_during_it(group):

@@ -14,8 +14,8 @@ from respkv.keyspace.positions.restore import TEMPORARY_PREFIX
 _READ_ONLY: Final = (
     b"READONLY You can't write during an import. Write to its source until respkv import --finish."
 )
-# FLUSHALL cancels an import, and the tool sends FUNCTION outside its batches.
-_NEVER_REFUSED: Final = (b"RESPKV.", b"FLUSHALL", b"FUNCTION")
+# FLUSHALL cancels an import, and the tool sends FUNCTION and FT.* outside its batches.
+_NEVER_REFUSED: Final = (b"RESPKV.", b"FLUSHALL", b"FUNCTION", b"FT.")
 
 
 def write_refusal(keyspace: Keyspace, argv: Argv) -> CommandError | None:

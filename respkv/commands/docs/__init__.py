@@ -23,6 +23,7 @@ from respkv.commands.docs import (
     strings,
     transactions,
 )
+from respkv.commands.docs.modules import json, search
 from respkv.commands.docs.text import Text
 
 # Indexed by group, then by command name.
@@ -34,9 +35,11 @@ TEXTS: Final[dict[str, dict[str, Text]]] = {
     "geo": geo.TEXTS,
     "hash": hashes.TEXTS,
     "hyperloglog": hyperloglog.TEXTS,
+    "json": json.TEXTS,
     "list": lists.TEXTS,
     "pubsub": pubsub.TEXTS,
     "scripting": scripting.TEXTS,
+    "search": search.TEXTS,
     "server": server.TEXTS,
     "set": sets.TEXTS,
     "sorted-set": sorted_sets.TEXTS,

@@ -350,6 +350,10 @@ STREAM <key> [FULL [COUNT <count>]
     Return a stream's length, IDs, and first and last entry. FULL returns its groups and
     up to <count> entries (10 by default, 0 for all).
 """,
+    "JSON.DEBUG": """
+MEMORY <key> [<path>]
+    Return the size of each selected value's text.
+""",
     "LATENCY": """
 DOCTOR
     Summarize the recorded latency spikes as text.

@@ -10,6 +10,7 @@ from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
+from respkv.keyspace.type_table.document import DocumentType
 from respkv.keyspace.type_table.stream import StreamType
 from respkv.keyspace.types.values import Container, Value, type_name
 
@@ -26,7 +27,7 @@ def declare(*types: DataType) -> None:
         RDB_TYPES.update(dict.fromkeys(each.rdb_kinds, each))
 
 
-declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType())
+declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType(), DocumentType())
 
 
 def value_kind(reader: Reader, type_byte: int) -> int:

@@ -23,8 +23,8 @@ class Container:
     """Base class of all values that are not strings.
 
     Type codes are part of the dump format: 1 hash, 2 list, 3 set, 4 zset, 5 stream, 6 hash with
-    field deadlines, 7 stream with an extension. A command that empties a container
-    deletes it (streams excepted).
+    field deadlines, 7 stream with an extension, 8 JSON document. A command that empties a container
+    deletes it (streams and documents excepted).
     """
 
     __slots__ = ("heat",)

@@ -16,7 +16,6 @@ from respkv.commands.table import (
     PUBSUB,
     READONLY,
     SCRIPT,
-    SPECULATIVE,
     WRITE,
     Command,
     Handler,
@@ -109,7 +108,7 @@ class Multi:
         flags = command.flags
         transaction.writes = transaction.writes or flags & WRITE != 0
         transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
-        transaction.is_speculative = transaction.is_speculative or flags & SPECULATIVE != 0
+        transaction.is_speculative = transaction.is_speculative or command.is_speculative(argvs)
         self._reads = self._reads or flags & READONLY != 0
         self._raws.append(raw)
         for argv in argvs:
@@ -152,7 +151,7 @@ class Multi:
             if flags & INDEXED:
                 self._uses_index = True
             else:
-                transaction.is_speculative |= flags & SPECULATIVE != 0
+                transaction.is_speculative |= command.is_speculative([argv])
             transaction.commands.append((command.in_transaction or command.handler, argv, local))
             if not local:
                 self._raws.append(encode_command(argv))

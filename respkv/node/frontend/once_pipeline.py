@@ -18,7 +18,6 @@ from respkv.commands.table import (
     INTERNAL,
     MAY_STORE,
     NO_MULTI,
-    SPECULATIVE,
     TABLE,
     WRITE,
     Argv,
@@ -34,9 +33,7 @@ from respkv.semantics import PIPELINE_SEMANTICS
 from respkv.wire.request import parse_batch
 from respkv.wire.run import encode_command
 
-NOT_SIMPLE: Final = (
-    ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI | SPECULATIVE
-)
+NOT_SIMPLE: Final = ADMIN | BLOCKING | CONNECTION | EXPANDS | INTERNAL | MAY_STORE | NO_MULTI
 BYTES_MAX: Final = 1 << 20
 
 
@@ -74,7 +71,11 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
 
 def _checked(node: Node, session: Session, argvs: list[Argv]) -> Command:
     command = resolve(argvs[0])
-    if command.flags & (NOT_SIMPLE | WRITE) != WRITE or command.is_subcommand:
+    if (
+        command.flags & (NOT_SIMPLE | WRITE) != WRITE
+        or command.is_subcommand
+        or command.is_speculative(argvs)
+    ):
         raise CommandError(b"ERR not a simple write")
     if command.since and command.needs_upgrade(len(argvs[0]), node.semantics_in_use()):
         raise NeedsUpgrade

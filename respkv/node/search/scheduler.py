@@ -6,7 +6,6 @@ This only schedules. The command itself makes sure that it misses nothing (`Inde
 from functools import partial
 from typing import Final
 
-import respkv.search.commands  # noqa: F401 - declares FT.SEARCH and FT.INFO
 from respkv.commands.generic.once import checksum_of
 from respkv.commands.table import WRITE, Argv, Command
 from respkv.errors import CommandError

@@ -12,6 +12,7 @@ from respkv.buffers import COMPILED
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
+from respkv.json import commands as _json  # noqa: F401 - declares JSON.*
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.effects_log import read_watched
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction, checked, error_reply
@@ -21,6 +22,7 @@ from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
+from respkv.search import commands as _search  # noqa: F401 - declares FT.*
 from respkv.semantics import SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run

@@ -90,7 +90,7 @@ class WritePath(ReadPath):
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._seal_batch()
-        if command.flags & SPECULATIVE:
+        if command.flags & SPECULATIVE and command.is_speculative(argvs):
             if self.leading_term == 0 and batch.has_reads():
                 batch = self._seal_batch()
             batch.is_speculative = True

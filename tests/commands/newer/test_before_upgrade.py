@@ -7,7 +7,7 @@ import pytest
 
 from respkv.acl.commands import ORDERED, apply_rules, load_command, upgrade_error
 from respkv.acl.file import parse_acl_file
-from respkv.acl.newer_commands import name_newer_commands, without_newer_commands
+from respkv.acl.newer_commands import named_semantics, without_newer_commands
 from respkv.acl.selector import all_names, categories
 from respkv.acl.user import User
 from respkv.commands.common.released import RELEASED_NAMES
@@ -80,7 +80,7 @@ def test_stored_rules_name_newer_commands_only_after_the_upgrade(
     cluster: SimulatedCluster, node: SimulatedNode
 ) -> None:
     assert node.pipeline("ACL SETUSER u on ~* +@hash -@write") == [b"OK"]
-    assert not name_newer_commands(node.call("ACL", "LIST"))
+    assert named_semantics(node.call("ACL", "LIST")) == {0}
     for rule in ("-hsetex", "(+DELEX)", "+delex|k"):
         assert UPGRADE in str(node.call("ACL", "SETUSER", "u", rule))
     upgrade(cluster)
@@ -109,7 +109,7 @@ def test_storing_rules_keeps_their_meaning() -> None:
         apply_rules(user, [rng.choice((b"+", b"-")) + name for name in rng.sample(names, 5)])
         allowed = user.root.commands
         assert User(user.describe()).root.commands == allowed
-        before_upgrade = User(without_newer_commands(user.describe())).root.commands
+        before_upgrade = User(without_newer_commands(user.describe(), 4)).root.commands
         assert before_upgrade & RELEASED_NAMES == allowed & RELEASED_NAMES
 
 

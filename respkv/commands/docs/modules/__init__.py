@@ -1,0 +1,1 @@
+"""Documentation of the commands that Redis has in modules; the versions are those of the modules."""

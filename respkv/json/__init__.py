@@ -1,0 +1,1 @@
+"""The JSON commands, and the paths that select parts of a document; see DESIGN.md."""

@@ -1,0 +1,225 @@
+"""JSONPath through python-jsonpath: in the dialect of Redis, and with a bound on its work."""
+
+import re
+from collections.abc import Iterable
+from math import prod
+from typing import Any, Final
+
+import regex
+from jsonpath import JSONPath, JSONPathEnvironment, JSONPathError, JSONPathMatch, NodeList, Parser
+from jsonpath.function_extensions import ExpressionType, FilterFunction
+from jsonpath.segments import JSONPathRecursiveDescentSegment
+
+from respkv.errors import CommandError, quoted
+from respkv.json.budget import Budget
+from respkv.keyspace.types.document import print_json
+
+PATTERN_CHARACTERS_MAX: Final = 500
+PATTERN_REPEATS_MAX: Final = 1_000
+
+PATTERN_TOO_LARGE: Final = (
+    b"ERR a regular expression may have 500 characters and 1,000 counted repeats, and no lookaround"
+)
+_STRING: Final = r""""(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'"""
+_REPEAT: Final = re.compile(r"(\)?)\{(\d+)")
+_UNSUPPORTED_GROUP: Final = re.compile(r"(?<!\\)(?:\\\\)*\(\?(?![ims-]*[:)]|P?<\w)")
+
+
+class Query:
+    """A compiled path. `name` is the pattern of the names that may follow a dot."""
+
+    def __init__(self, text: str, name: str) -> None:
+        _environment.strict = False  # allows `=~`, and hyphens in names
+        try:
+            compiled: Any = _environment.compile(_with_quoted_names(text, name))
+        except (JSONPathError, ValueError, LookupError, ArithmeticError, RecursionError) as error:
+            reason = "too deeply nested" if isinstance(error, RecursionError) else str(error)
+            raise _invalid(text, reason) from None
+        finally:
+            _environment.strict = True  # an index never selects the member of an object
+        self._text = text
+        self._path = _BoundedPath(env=_environment, segments=compiled.segments)
+
+    def matches(self, tree: Any, budget: Budget) -> list[tuple[tuple[Any, ...], Any]]:
+        """Return the location and the value of each match, or raise CommandError."""
+        _environment.charge = budget.charge
+        _environment.patterns.clear()
+        try:
+            found = self._path.finditer(tree, filter_context={"root": tree})
+            return [(node.parts, node.obj) for node in found]
+        except RecursionError:
+            raise _invalid(self._text, "too deeply nested") from None
+        except (JSONPathError, TypeError) as error:
+            raise _invalid(self._text, str(error)) from None
+
+
+def _invalid(text: str, reason: str) -> CommandError:
+    shown = [quoted(each[:128].encode(errors="replace")) for each in (text, reason.split("\n")[0])]
+    return CommandError(b"ERR invalid JSONPath '%b': %b" % tuple(shown))
+
+
+def _with_quoted_names(text: str, name: str) -> str:
+    """Put the names outside brackets into quotes, since Redis allows more characters in them."""
+    parts, depth, at = [], 0, 0
+    token, dotted = re.compile(_STRING + "|.", re.DOTALL), re.compile(rf"(\.\.?)({name}|(?=\[))")
+    while found := (not depth and dotted.match(text, at)) or token.match(text, at):
+        if found.re is dotted:
+            parts.append(".." if found[1] == ".." else "")
+            parts.append(print_json([found[2]]).decode() if found[2] else "")
+        else:
+            if at and not depth and found[0] not in "[.* \t\r\n":
+                raise ValueError(f'unexpected {found[0]!r}; write an unusual name as ["name"]')
+            depth += (found[0] == "[") - (found[0] == "]")
+            parts.append(found[0])
+        at = found.end()
+    if text.endswith("."):
+        raise ValueError("a name must follow the dot")
+    return "".join(parts)
+
+
+class _Node(JSONPathMatch):
+    """Counts the work, and omits the library's text paths and its cycles of parents and children."""
+
+    __slots__ = ()
+
+    def __init__(self, context: Any, value: object, parts: tuple[Any, ...]) -> None:
+        _environment.charge(2 + len(parts) // 4)
+        self._filter_context, self.root = context, context["root"]
+        self.obj, self.parts = value, parts
+
+    def new_child(self, obj: object, key: int | str) -> JSONPathMatch:
+        return _Node(self._filter_context, obj, (*self.parts, key))
+
+    def add_child(self, *children: JSONPathMatch) -> None:
+        pass
+
+
+class _BoundedPath(JSONPath):
+    def finditer(self, data: Any, *, filter_context: Any = None) -> Iterable[JSONPathMatch]:
+        nodes: list[JSONPathMatch] = [_Node(filter_context, data, ())]
+        for segment in self.segments:
+            if not nodes:
+                break
+            if isinstance(segment, JSONPathRecursiveDescentSegment):
+                nodes = _with_descendants(nodes)
+            _environment.charge(len(nodes) * len(segment.selectors))
+            nodes = [
+                found
+                for node in nodes
+                if isinstance(node.obj, (dict, list))  # the library would slice a string
+                for selector in segment.selectors
+                for found in selector.resolve(node)
+            ]
+        return nodes
+
+
+def _with_descendants(nodes: list[JSONPathMatch]) -> list[JSONPathMatch]:
+    """Return the arrays and objects at or below these nodes, each before its children."""
+    found, pending = [], nodes[::-1]
+    while pending:
+        node = pending.pop()
+        if isinstance(node.obj, (dict, list)):
+            found.append(node)
+            _environment.charge(len(node.obj) // 8)
+            items: Any = node.obj.items() if isinstance(node.obj, dict) else enumerate(node.obj)
+            below = [
+                node.new_child(each, at) for at, each in items if isinstance(each, (dict, list))
+            ]
+            pending += reversed(below)
+    return found
+
+
+class _Parser(Parser):
+    def parse_absolute_query(self, stream: Any) -> Any:
+        return self._bounded(super().parse_absolute_query(stream))
+
+    def parse_relative_query(self, stream: Any) -> Any:
+        return self._bounded(super().parse_relative_query(stream))
+
+    def parse_singular_query_selector(self, stream: Any) -> Any:
+        raise ValueError("a name in brackets needs quotes")
+
+    def parse_regex(self, stream: Any) -> Any:
+        raise ValueError("write a regular expression as a string")
+
+    def _bounded(self, query: Any) -> Any:
+        query.path = _BoundedPath(env=self.env, segments=query.path.segments)
+        return query
+
+
+class _PatternFunction(FilterFunction):
+    """The standard functions `match` and `search`."""
+
+    arg_types = (ExpressionType.VALUE, ExpressionType.VALUE)
+    return_type = ExpressionType.LOGICAL
+
+    def __init__(self, method: str) -> None:
+        self._method = method
+
+    def __call__(self, value: object, pattern: object) -> bool:
+        if not (isinstance(value, str) and isinstance(pattern, str)):
+            return False
+        if pattern not in _environment.patterns:
+            _environment.patterns[pattern] = _compile_pattern(pattern)
+        run, microseconds = getattr(_environment.patterns[pattern], self._method), 8
+        _environment.charge(len(value) // 100)
+        while True:  # each attempt pays for all the time that it may take
+            _environment.charge(microseconds)
+            try:
+                return run(value, timeout=microseconds / 1e6) is not None
+            except TimeoutError:
+                microseconds *= 3
+
+
+def _compile_pattern(pattern: str) -> Any:
+    """Compile within limits: the library unrolls counted repeats, and has no timeout for that."""
+    if len(pattern) > PATTERN_CHARACTERS_MAX or _UNSUPPORTED_GROUP.search(pattern):
+        raise CommandError(PATTERN_TOO_LARGE)
+    counts = [(of_group, max(1, int(count))) for of_group, count in _REPEAT.findall(pattern)]
+    repeats = prod([count + 1 for of_group, count in counts if of_group])
+    repeats *= max([count for of_group, count in counts if not of_group], default=1)
+    if repeats > PATTERN_REPEATS_MAX:
+        raise CommandError(PATTERN_TOO_LARGE)
+    _environment.charge(100 + len(pattern) * (20 + repeats // 2))
+    try:
+        return regex.compile(pattern, cache_pattern=False)
+    except (regex.error, ValueError, OverflowError) as error:
+        raise _invalid(pattern, f"invalid regular expression ({error})") from None
+
+
+class _Environment(JSONPathEnvironment):
+    # The library's own extensions are off.
+    pseudo_root_token = filter_context_token = intersection_token = union_token = ""
+    key_token = keys_filter_token = ""
+    keys_selector_token = "\ud800"  # no path has this; if empty, it would match before any name
+    parser_class = _Parser
+
+    def __init__(self) -> None:
+        super().__init__(filter_caching=False)
+        self.charge = Budget().charge  # of the running query
+        self.patterns: dict[str, Any] = {}
+        standard = {name: self.function_extensions[name] for name in ("length", "count", "value")}
+        self.function_extensions = standard | {
+            "match": _PatternFunction("fullmatch"),
+            "search": _PatternFunction("search"),
+        }
+
+    def is_truthy(self, obj: object) -> bool:
+        self.charge(1)
+        return super().is_truthy(obj)
+
+    def compare(self, left: object, operator: str, right: object) -> bool:
+        if operator == "=~":
+            return bool(self.function_extensions["search"](left, right))
+        self.charge(1 + _comparison_work(left) + _comparison_work(right))
+        return super().compare(left, operator, right)
+
+
+def _comparison_work(value: object) -> int:
+    if isinstance(value, str):
+        return len(value) // 1_000
+    is_nested = isinstance(value, (dict, list)) and not isinstance(value, NodeList)
+    return len(print_json(value)) // 100 if is_nested else 0
+
+
+_environment: Final = _Environment()

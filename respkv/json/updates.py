@@ -1,0 +1,172 @@
+"""The commands that change numbers, booleans, strings and arrays in place."""
+
+from collections.abc import Callable
+from math import isfinite
+from operator import add, mul
+from typing import Any, Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.table import DENYOOM, Argv
+from respkv.errors import CommandError, WrongArity
+from respkv.json.declarations import report, write_command, written_path
+from respkv.json.editing import TYPE_NAMES, Editor, require_document, size_of
+from respkv.json.formatting import as_resp
+from respkv.json.paths import Location, Path
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.document import canonical, parse_json, print_json
+from respkv.wire.reply import PerProtocol, Reply
+
+POWERS_MAX: Final = 1_000  # each takes 0.1 ms
+
+
+class _Update(Editor):
+    """Changes the matches that have one of the `types`; the result for any other is null."""
+
+    def __init__(self, keyspace: Keyspace, argv: Argv, *types: type) -> None:
+        self.path: Path = written_path(argv)
+        super().__init__(require_document(keyspace, argv[1]), self.path)
+        self._keyspace, self._argv = keyspace, argv
+        self.targets = {at: value for at, value in self.matches.items() if type(value) in types}
+        if self.path.is_legacy and not self.targets:
+            article = "an" if list in types else "a"
+            raise self.path.error(
+                f"does not exist or not {article} {TYPE_NAMES[types[0]].decode()}"
+            )
+
+    def apply(self, change: Callable[[Location, Any], Any]) -> Any:
+        """Return the result for each match; for a legacy path, that for the last target."""
+        # Inner values first, while their locations are still valid.
+        results = {at: change(at, self.targets[at]) for at in sorted(self.targets, reverse=True)}
+        report(self._keyspace, self._argv, self)
+        if self.path.is_legacy:
+            return results[next(reversed(self.targets))]
+        return [results.get(at) for at in self.matches]
+
+    def replace(self, compute: Callable[[Any], Any], result: Callable[[Any], Any]) -> Any:
+        """Like `apply`, for scalars. Nothing changes if `compute` fails for any of them."""
+        computed = {at: compute(value) for at, value in self.targets.items()}
+        freed_bytes = size_of(list(self.targets.values())) - size_of(list(computed.values()))
+        self.check_room([], b"", freed_bytes)
+
+        def change(at: Location, _: Any) -> Any:
+            self.put(at, computed[at])
+            return result(computed[at])
+
+        return self.apply(change)
+
+
+def _power(base: float, exponent: float) -> float:
+    """Compute in decimal arithmetic, since the last digit of `pow` depends on the C library."""
+    from decimal import Context, Decimal
+
+    context = Context(prec=40, Emax=400, Emin=-400)
+    result = context.power(context.create_decimal(base), Decimal(exponent)) if exponent else 1
+    is_integer = type(base) is type(exponent) is int and exponent >= 0
+    return int(result) if is_integer else float(result)
+
+
+_OPERATIONS: Final = {b"JSON.NUMINCRBY": add, b"JSON.NUMMULTBY": mul, b"JSON.NUMPOWBY": _power}
+
+
+@write_command("NUMPOWBY", 4)
+@write_command("NUMMULTBY", 4)
+@write_command("NUMINCRBY", 4)
+def calculate(keyspace: Keyspace, argv: Argv) -> Reply:
+    operation: Any = _OPERATIONS[argv[0].upper()]
+    operand = parse_json(canonical(argv[3]))
+    if type(operand) not in (int, float):
+        raise CommandError(b"ERR bad input number: the operand must be a JSON number")
+    update = _Update(keyspace, argv, float, int)
+    if operation is _power and len(update.targets) > POWERS_MAX:
+        raise CommandError(b"ERR JSON.NUMPOWBY may change at most %d values" % POWERS_MAX)
+
+    def compute(value: Any) -> Any:
+        try:
+            result = operation(value, operand)
+            if isfinite(result):
+                return result
+        except ArithmeticError:
+            pass
+        raise CommandError(b"ERR result is not a number, or is too large")
+
+    results = update.replace(compute, lambda value: value)
+    listed = [results] if update.path.is_legacy else results
+    return PerProtocol(lambda resp: print_json(results) if resp == 2 else as_resp(listed)[1:])
+
+
+@write_command("TOGGLE", -2)
+def toggle(keyspace: Keyspace, argv: Argv) -> Reply:
+    if len(argv) > 3:
+        raise WrongArity(b"json.toggle")
+    update = _Update(keyspace, argv, bool)
+    return update.replace(lambda value: not value, print_json if update.path.is_legacy else int)
+
+
+@write_command("STRAPPEND", -3, DENYOOM)
+def append_to_string(keyspace: Keyspace, argv: Argv) -> Reply:
+    if len(argv) > 4:
+        raise WrongArity(b"json.strappend")
+    text = canonical(argv[-1])
+    suffix = parse_json(text)
+    if not isinstance(suffix, str):
+        raise CommandError(b"ERR the value to append must be a JSON string, in double quotes")
+    update = _Update(keyspace, argv[:-1], str)
+    update.check_room(list(update.targets), text)
+    return update.replace(lambda value: value + suffix, lambda value: len(value.encode()))
+
+
+@write_command("ARRAPPEND", -4, DENYOOM)
+def append(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _insert(keyspace, argv, None, argv[3:])
+
+
+@write_command("ARRINSERT", -5, DENYOOM)
+def insert(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _insert(keyspace, argv, parse_int64(argv[3]), argv[4:])
+
+
+def _insert(keyspace: Keyspace, argv: Argv, index: int | None, values: Argv) -> Reply:
+    text = b"[%b]" % b",".join(map(canonical, values))
+    update = _Update(keyspace, argv, list)
+    update.check_room(list(update.targets), text)
+    if index and any([abs(index) > len(array) for array in update.targets.values()]):
+        raise CommandError(b"ERR index out of bounds")
+
+    def change(_: Location, array: list[Any]) -> int:
+        at = len(array) if index is None else index
+        update.splice(array, at, at, parse_json(text))
+        return len(array)
+
+    return update.apply(change)
+
+
+@write_command("ARRPOP", -2)
+def pop(keyspace: Keyspace, argv: Argv) -> Reply:
+    if len(argv) > 4:
+        raise WrongArity(b"json.arrpop")
+    index = parse_int64(argv[3]) if len(argv) > 3 else -1
+    update = _Update(keyspace, argv, list)
+
+    def change(_: Location, array: list[Any]) -> bytes | None:
+        if not array:
+            return None
+        at = max(0, len(array) + index) if index < 0 else min(index, len(array) - 1)
+        text = print_json(array[at])
+        update.splice(array, at, at + 1, [])
+        return text
+
+    return update.apply(change)
+
+
+@write_command("ARRTRIM", 5)
+def trim(keyspace: Keyspace, argv: Argv) -> Reply:
+    first, last = parse_int64(argv[3]), parse_int64(argv[4])
+    update = _Update(keyspace, argv, list)
+
+    def change(_: Location, array: list[Any]) -> int:
+        start, stop = [max(0, len(array) + at) if at < 0 else at for at in (first, last)]
+        update.splice(array, stop + 1, len(array), [])
+        update.splice(array, 0, start, [])
+        return len(array)
+
+    return update.apply(change)

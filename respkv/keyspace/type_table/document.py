@@ -1,0 +1,51 @@
+"""The JSON type. Its content is JSON text, which another server may have formatted differently."""
+
+from base64 import urlsafe_b64decode
+from typing import Final
+
+from respkv.errors import BadDataFormat, CommandError
+from respkv.keyspace.rdb.memory_estimate import estimate_memory
+from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
+from respkv.keyspace.rdb.values import MODULE, STRING
+from respkv.keyspace.type_table.base import DataType
+from respkv.keyspace.types.document import DOCUMENT_BYTES, Document, canonical, load
+from respkv.semantics import JSON_SEMANTICS
+
+ENCODING: Final = 3  # the one in which a value is a single string
+# A module type's ID has 6 bits for each character of its name, and 10 for the encoding.
+MODULE_ID: Final = int.from_bytes(urlsafe_b64decode(Document.type_name + "AAA")[:8]) | ENCODING
+_STRING: Final = 5  # opcodes inside a module's value
+_END: Final = 0
+
+
+class DocumentType(DataType):
+    name = Document.type_name
+    since = JSON_SEMANTICS
+    loaders = ((Document.type_code, load),)
+    rdb_kinds = (MODULE_ID,)
+    read_command = ("JSON.GET",)
+    replies_array = False
+
+    def read_rdb(self, reader: Reader, kind: int, version: int) -> bytes:
+        if reader.length() != _STRING:
+            raise BadDataFormat
+        text = reader.string()
+        if reader.length() != _END:
+            raise BadDataFormat
+        return text
+
+    def dump_rdb(self, content: bytes, version: int) -> bytes:
+        return b"%c%b%c%b%c" % (MODULE, pack_length(MODULE_ID), _STRING, pack_string(content), _END)
+
+    def value_of(self, content: bytes) -> Document:
+        try:
+            return Document(canonical(content))
+        except CommandError:
+            raise BadDataFormat from None
+
+    def content_of(self, value: Document, now_ms: int) -> bytes:
+        return value.dump()
+
+    def rdb_memory(self, reader: Reader, kind: int) -> int:
+        reader.length()
+        return DOCUMENT_BYTES + estimate_memory(reader, STRING)
