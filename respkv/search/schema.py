@@ -6,6 +6,7 @@ Definitions are stored as those arguments, so whatever a release accepts must st
 from dataclasses import dataclass, field
 from typing import Final
 
+from respkv.json.paths import compile_path
 from respkv.search.arguments import (
     Arguments,
     invalid,
@@ -139,6 +140,8 @@ def _parse_field(arguments: Arguments, is_json: bool) -> Field:
     name = arguments.take("AS") if arguments.accept(b"AS") else identifier
     kind = _choice(arguments, f"the type of field {quoted(name)}", tuple(_FLAGS))
     parsed = Field(identifier, name, kind, separator=b"" if is_json else b",")
+    if is_json:
+        compile_path(identifier)
     if kind == "VECTOR":
         _parse_vector(arguments, parsed)
     while True:

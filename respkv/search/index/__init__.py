@@ -1,0 +1,1 @@
+"""An index in memory. Only this package imports the libraries of the extra `search`."""

@@ -1,0 +1,139 @@
+"""The documents of an index: their keys and IDs, their fields, and those that failed."""
+
+from typing import Any, Final
+
+import numpy as np
+from pyroaring import BitMap
+
+from respkv.errors import CommandError
+from respkv.keyspace.types.document import parse_json
+from respkv.search.arguments import quoted
+from respkv.search.index.fields.base import FieldIndex, NotIndexable
+from respkv.search.index.fields.geo import GeoIndex
+from respkv.search.index.fields.numeric import NumericIndex
+from respkv.search.index.fields.tag import TagIndex
+from respkv.search.index.fields.text import TextIndex
+from respkv.search.index.fields.vector import VectorIndex
+from respkv.search.index.structures.columns import BYTES_OVERHEAD, Column, Memory, ObjectColumn
+from respkv.search.index.structures.dictionary import Dictionary
+from respkv.search.schema import Schema
+
+Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
+
+_FIELD_TYPES: Final[dict[str, type[FieldIndex[Any]]]] = {
+    "TAG": TagIndex,
+    "NUMERIC": NumericIndex,
+    "TEXT": TextIndex,
+    "GEO": GeoIndex,
+    "VECTOR": VectorIndex,
+}
+
+
+def content_of(source: Source) -> Any:
+    return parse_json(source) if isinstance(source, bytes) else source
+
+
+def size_of(source: Source) -> int:
+    if isinstance(source, bytes):
+        return len(source)
+    return sum(map(len, source.values()), 200 * len(source))  # a field costs as much to send
+
+
+class Failures:
+    """The keys that are left out of the index, with the reasons."""
+
+    def __init__(self, memory: Memory) -> None:
+        self._memory = memory
+        self._keys = Dictionary(memory)
+        self._reasons = ObjectColumn(memory, b"")
+        self._latest = b""
+
+    def __len__(self) -> int:
+        return len(self._keys.ids)
+
+    def add(self, key: bytes, reason: bytes) -> None:
+        self._reasons.set(self._keys.add(key), reason)
+        self._memory.used += BYTES_OVERHEAD + len(reason)
+        self._latest = key
+
+    def discard(self, key: bytes) -> None:
+        if entry := self._keys.find(key):
+            self._memory.used -= BYTES_OVERHEAD + len(self._reasons.get(entry))
+            self._reasons.set(entry, b"")
+            self._keys.remove(entry)
+
+    def example(self) -> tuple[bytes, bytes]:
+        """Return a key and its reason: the latest, unless that has been fixed."""
+        entry = self._keys.find(self._latest) or next(self._keys.with_prefix(b""))[1][0]
+        return self._keys.strings.get(entry), self._reasons.get(entry)
+
+
+class Documents:
+    def __init__(self, schema: Schema, memory: Memory) -> None:
+        self.schema = schema
+        self.keys = Dictionary(memory)
+        self.ids = BitMap()
+        self.marks = Column(memory, bool)  # scratch space for queries
+        self.failures = Failures(memory)
+        self.fields = {
+            name: _FIELD_TYPES[field.kind](field, schema, memory)
+            for name, field in schema.fields.items()
+        }
+        self.text_fields = [
+            index
+            for index in self.fields.values()
+            if isinstance(index, TextIndex) and "NOINDEX" not in index.field.flags
+        ]
+        self._digests = Column(memory, np.int64)  # of the sources, to skip those that are unchanged
+        self._memory = memory
+        self._column_bytes = 9 + 7 * len(self.fields)  # of one document
+
+    def put(self, key: bytes, source: Source) -> None:
+        digest = hash(source if isinstance(source, bytes) else tuple(source.items()))
+        document = self.keys.find(key)
+        if document and self._digests.values.item(document) == digest:
+            return
+        try:
+            parsed = self._parse(content_of(source))
+        except NotIndexable as error:
+            self.remove(key)
+            self.failures.add(key, str(error).encode())
+            return
+        if document:
+            self._remove_values(document)
+        else:
+            self.failures.discard(key)
+            document = self.keys.add(key)
+            self.ids.add(document)
+            self.marks.set(document, False)
+            self._memory.used += self._column_bytes
+        self._digests.set(document, digest)
+        for index, is_missing, values in parsed:
+            index.add(document, values)
+            if is_missing:
+                index.missing.add(document)
+
+    def _parse(self, content: Any) -> list[tuple[FieldIndex[Any], bool, Any]]:
+        parsed = []
+        for name, index in self.fields.items():
+            try:
+                values = index.values(content)
+                parsed.append((index, not values, index.parse(values)))
+            except (NotIndexable, OverflowError, CommandError) as error:
+                reason = quoted(error.text) if isinstance(error, CommandError) else error
+                raise NotIndexable(f"{index.field.kind} field {quoted(name)}: {reason}") from None
+        return parsed
+
+    def remove(self, key: bytes) -> None:
+        if document := self.keys.find(key):
+            self._remove_values(document)
+            self.keys.remove(document)
+            self.ids.remove(document)
+            self._memory.used -= self._column_bytes
+        else:
+            self.failures.discard(key)
+
+    def _remove_values(self, document: int) -> None:
+        for index in self.fields.values():
+            index.remove(document)
+            index.missing.discard(document)

@@ -1,0 +1,1 @@
+"""The index of one field, for each field type."""

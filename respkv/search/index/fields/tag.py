@@ -1,0 +1,96 @@
+"""TAG fields."""
+
+from array import array
+from typing import Any
+
+from respkv.search.index.fields.base import FieldIndex, Loader, as_strings, check_count
+from respkv.search.index.fields.terms import HasTerm, SortValues
+from respkv.search.index.matching import Context
+from respkv.search.index.ordering import Criterion
+from respkv.search.index.patterns import expand
+from respkv.search.index.structures.columns import BYTES_OVERHEAD, Array, Memory, ObjectColumn
+from respkv.search.index.structures.dictionary import Dictionary
+from respkv.search.index.structures.postings import Postings
+from respkv.search.query.tree import Tags
+from respkv.search.query.words import lowercase
+from respkv.search.schema import Field, Schema
+
+Parsed = tuple[bytes | None, list[bytes]]  # the value to sort by, and the distinct tags
+
+
+class TagIndex(FieldIndex[Parsed]):
+    """Most documents have one tag, which is also their sort value. The others need a list."""
+
+    def __init__(self, field: Field, schema: Schema, memory: Memory) -> None:
+        super().__init__(field, schema, memory)
+        self.terms = Dictionary(memory)
+        self.postings = Postings(memory)
+        self.sort_values = SortValues(memory, self.terms)
+        self._lists = ObjectColumn[bytes | None](memory, None)
+        self.list_count = 0
+
+    def parse(self, values: list[Any]) -> Parsed:
+        if not values:
+            return None, []
+        flags, separator = self.field.flags, self.field.separator
+        strings = as_strings([str(each).lower() if type(each) is bool else each for each in values])
+        pieces = separator.join(strings).split(separator) if separator else strings
+        check_count(len(pieces))
+        if separator:
+            pieces = list(map(bytes.strip, pieces))
+        keeps_case = "CASESENSITIVE" in flags
+        tags = dict.fromkeys(pieces if keeps_case else map(lowercase, pieces))
+        if "INDEXEMPTY" not in flags:
+            tags.pop(b"", None)
+        return strings[0] if keeps_case or "UNF" in flags else lowercase(strings[0]), list(tags)
+
+    def add(self, document: int, parsed: Parsed) -> None:
+        sort_value, tags = parsed
+        entry = self.sort_values.add(document, sort_value)
+        if tags == [sort_value]:
+            self.postings.add(entry, document)
+        elif entry:
+            terms = array("I", [self.terms.find(tag) or self.terms.add(tag) for tag in tags])
+            for term in terms:
+                self.postings.add(term, document)
+            self._lists.set(document, terms.tobytes())
+            self.list_count += 1
+            self._memory.used += BYTES_OVERHEAD + 8 + 4 * len(terms)
+
+    def remove(self, document: int) -> None:
+        entry = self.sort_values.remove(document)
+        if not entry:
+            return
+        terms = [entry]
+        if self.list_count and (packed := self._lists.get(document)) is not None:
+            terms = array("I", packed).tolist()
+            self._lists.set(document, None)
+            self.list_count -= 1
+            self._memory.used -= BYTES_OVERHEAD + 8 + len(packed)
+        for term in terms:
+            self.postings.remove(term, document)
+        for term in {entry, *terms}:
+            if not self.sort_values.is_used(term) and not self.postings.count([term]):
+                self.terms.remove(term)
+
+    def criteria(self, context: Context, load: Loader) -> list[Criterion]:
+        return self.sort_values.criteria()
+
+
+class HasTag(HasTerm):
+    def __init__(self, context: Context, index: TagIndex, node: Tags) -> None:
+        terms: list[int] = []
+        for pattern in node.patterns:
+            terms += expand(context, index.terms, pattern)
+        super().__init__(context, index.postings, terms)
+        self._index = index
+
+    def test(self, ids: Array) -> Array:
+        if self._index.list_count or not 1 <= len(self._terms) <= 8:
+            return super().test(ids)
+        self.context.charge(8 * len(ids))
+        tags = self._index.sort_values.by_document.values.take(ids)
+        matching: Array = tags == self._terms[0]
+        for term in self._terms[1:]:
+            matching |= tags == term
+        return matching

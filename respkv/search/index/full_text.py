@@ -1,0 +1,118 @@
+"""Conditions on words: their BM25 scores, and their proximity in phrases and under SLOP."""
+
+from collections.abc import Iterator
+from math import log
+from typing import Final
+
+import numpy as np
+
+from respkv.search.index.fields.terms import HasTerm
+from respkv.search.index.fields.text import TextIndex
+from respkv.search.index.matching import Condition, Context, Intersection, Union
+from respkv.search.index.structures.columns import NO_IDS, Array
+from respkv.search.index.structures.dictionary import distinct
+
+_K1: Final = 1.2
+_B: Final = 0.75
+_BATCH_DOCUMENTS: Final = 4096
+Terms = dict[TextIndex, list[int]]  # what a word of the query stands for, in each field
+
+
+class HasWord(Union):
+    """A word of the query. All terms that it expands to count as occurrences of that one word."""
+
+    def __init__(
+        self, context: Context, terms: Terms, weight: float, all_fields: list[TextIndex]
+    ) -> None:
+        super().__init__(context, [HasTerm(context, each.postings, terms[each]) for each in terms])
+        self.terms, self._weight, self._all_fields = terms, weight, all_fields
+        self.is_scored = bool(terms)
+
+    def scores(self, ids: Array) -> Array:
+        self.context.charge(20_000 + 25 * len(ids))
+        frequencies, lengths = np.zeros(len(ids)), np.zeros(len(ids))
+        for index, terms in self.terms.items():
+            frequencies += index.field.weight * self._frequencies(index, terms, ids)
+        for index in self._all_fields:
+            self.context.charge(4 * len(ids))
+            lengths += index.lengths.values.take(ids)
+        total = len(self.context.documents)
+        mean_length = sum(index.total_length for index in self._all_fields) / total
+        is_one_term = sum(map(len, self.terms.values())) == 1
+        matching = self.size if is_one_term else len(self.matches())
+        rarity = log(1 + (total - matching + 0.5) / (matching + 0.5))
+        saturation = frequencies + _K1 * (1 - _B + _B / mean_length * lengths)
+        return self._weight * rarity * (_K1 + 1) * (frequencies / saturation)
+
+    def _frequencies(self, index: TextIndex, terms: list[int], ids: Array) -> Array:
+        context, counts = self.context, np.zeros(len(ids), np.int32)
+        repeats = [(1 << bit, postings) for bit, postings in enumerate(index.repeats)]
+        for occurrences, postings in [(1, index.postings), *repeats]:
+            found = context.read(postings, terms, ids)
+            if len(found) and len(terms) == 1:
+                counts += np.int32(occurrences) * context.contains(found, ids)
+            elif len(found):
+                positions = context.positions(ids, np.sort(found[context.contains(ids, found)]))
+                counts += occurrences * np.bincount(positions, minlength=len(ids))
+        return counts
+
+
+class Proximity(Intersection):
+    """Words in one value, with at most `slop` other words among them (-1 for any number).
+
+    Each of `words` is a HasWord, or a union of them.
+    """
+
+    def __init__(self, context: Context, words: list[Condition], slop: int, in_order: bool) -> None:
+        super().__init__(context, words)
+        self._words = [_terms_of(word) for word in words]
+        self._slop, self._in_order = slop, in_order
+
+    def matches(self) -> Array:
+        return self._verify(super().matches())
+
+    def filter(self, ids: Array) -> Array:
+        return self._verify(super().filter(ids))
+
+    def _verify(self, ids: Array) -> Array:
+        found = [NO_IDS]
+        for index in self._words[0]:
+            if all(index in word for word in self._words):
+                for start in range(0, len(ids), _BATCH_DOCUMENTS):
+                    found.append(self._verify_in(index, ids[start : start + _BATCH_DOCUMENTS]))
+        return distinct(np.concatenate(found))
+
+    def _verify_in(self, index: TextIndex, ids: Array) -> Array:
+        sequences = index.sequences.take(ids.tolist())
+        ends = np.fromiter(map(len, sequences), np.int64).cumsum() // 4
+        self.context.charge(30_000 + 200 * len(ids) + 4 * ends.item(-1))
+        text = np.frombuffer(b"".join(sequences), np.uint32)
+        places = list(self._places(index, text))
+        # For each possible first word, find the earliest place by which all have occurred.
+        first = last = places[0] if self._in_order else np.concatenate(places)
+        for each in places[1:] if self._in_order else places:
+            self.context.charge(10_000 + 60 * len(first))
+            following = each.searchsorted(last + 1 if self._in_order else first)
+            last = np.maximum(last, np.append(each, len(text))[following])
+        value_ends = np.flatnonzero(text == 0)
+        fits = last < value_ends[value_ends.searchsorted(first)]
+        if self._slop >= 0:
+            fits &= last - first < len(places) + self._slop
+        return ids.take(ends.searchsorted(first[fits], "right"))
+
+    def _places(self, index: TextIndex, text: Array) -> Iterator[Array]:
+        for word in self._words:
+            terms = word[index]
+            self.context.charge(30_000 + 100 * len(terms) + min(2 * len(terms), 30) * len(text))
+            yield np.flatnonzero(text == terms[0] if len(terms) == 1 else np.isin(text, terms))
+
+
+def _terms_of(word: Condition) -> Terms:
+    if isinstance(word, HasWord):
+        return word.terms
+    assert isinstance(word, Union)
+    merged: Terms = {}
+    for child in word.children:
+        for index, terms in _terms_of(child).items():
+            merged.setdefault(index, []).extend(terms)
+    return merged

@@ -1,0 +1,51 @@
+"""One search index, as the server uses it. It knows no keyspace, node or clock."""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.search.index.documents import Documents
+from respkv.search.index.documents import Source as Source
+from respkv.search.index.info import describe
+from respkv.search.index.search import Search
+from respkv.search.index.structures.columns import Memory
+from respkv.search.query.request import Request
+from respkv.search.query.words import stopwords_of
+from respkv.search.schema import Schema
+from respkv.wire.reply import Reply
+
+_EMPTY_FIELD_BYTES: Final = 12_000
+
+
+class Index:
+    def __init__(self, name: bytes, schema: Schema) -> None:
+        self.name = name
+        self.schema = schema
+        self._stopwords = stopwords_of(schema)
+        self._memory = Memory()
+        self._documents = Documents(schema, self._memory)
+
+    def put(self, key: bytes, source: Source) -> None:
+        """Add or replace a document. One that cannot be indexed is left out, and counted."""
+        self._documents.put(key, source)
+
+    def remove(self, key: bytes) -> None:
+        """Remove a document, if it is present."""
+        self._documents.remove(key)
+
+    def search(self, arguments: list[bytes], load: Callable[[bytes], Source]) -> Reply:
+        """Answer FT.SEARCH. The reply keeps what `load` returns, which must not change later."""
+        request = Request(arguments, self.schema, self._stopwords)
+        return Search(self._documents, request, load).reply()
+
+    def info(self, fraction_indexed: float) -> Reply:
+        return describe(self.name, self._documents, self.memory_bytes(), fraction_indexed)
+
+    def memory_bytes(self) -> int:
+        """Estimate the memory in use, without space that removed documents left for reuse."""
+        return self._memory.used + _EMPTY_FIELD_BYTES * (1 + len(self.schema.fields))
+
+    def free_some(self) -> bool:
+        """Free part of an index that is no longer used; return whether more is left."""
+        if hasattr(self, "_documents"):
+            del self._documents
+        return self._memory.free_some()

@@ -1,0 +1,184 @@
+"""Conditions on documents, their Boolean combinations, and the limit on a query's work.
+
+Documents are passed as numpy arrays of distinct IDs, in no particular order. An intersection lists
+the documents of its most selective condition, and tests only those against the others.
+"""
+
+from operator import attrgetter
+from typing import Final
+
+import numpy as np
+from pyroaring import BitMap
+
+from respkv.search.arguments import invalid
+from respkv.search.index.structures.columns import NO_IDS, Array
+from respkv.search.index.structures.dictionary import distinct
+from respkv.search.index.structures.postings import Postings, to_array, to_bitmap
+
+# A unit of work is about a nanosecond. It is counted, not timed, so load cannot fail a query.
+WORK_MAX: Final = 500_000_000
+_STEP_WORK: Final = 3000  # the calls around each charge
+_size: Final = attrgetter("size")
+
+
+class Context:
+    """What the conditions of one query share. `marks` is all zeros between uses."""
+
+    def __init__(self, documents: BitMap, marks: Array) -> None:
+        self.documents = documents
+        self._marks = marks
+        self.work_left: float = WORK_MAX
+
+    def charge(
+        self, work: float, advice: str = "use fewer or more selective conditions, or a lower LIMIT"
+    ) -> None:
+        self.work_left -= work + _STEP_WORK
+        if self.work_left < 0:
+            raise invalid(f"the query exceeds the limit on the work of one search; {advice}")
+
+    def contains(self, members: Array, ids: Array) -> Array:
+        """Return for each of `ids` whether it is among `members`."""
+        self.charge(6 * len(members) + 3 * len(ids))
+        members = members.astype(np.intp)
+        try:
+            self._marks[members] = True
+            return self._marks.take(ids)
+        finally:
+            self._marks[members] = False
+
+    def positions(self, members: Array, ids: Array) -> Array:
+        """Return the position of each of `ids` in `members`, which is sorted and has them all."""
+        self.charge(25 * len(ids))
+        return members.searchsorted(ids)
+
+    def distinct(self, ids: Array) -> Array:
+        self.charge(5000 + 10 * len(ids))
+        return distinct(ids)
+
+    def read(self, postings: Postings, terms: list[int], wanted: Array | None = None) -> Array:
+        """Concatenate posting lists. Documents that are not `wanted` may be omitted."""
+        self.charge(500 * len(terms))
+        count = postings.count(terms)
+        if wanted is not None and count > 1000 + 4 * len(wanted) * len(terms):
+            self.charge((5000 + 30 * len(wanted)) * len(terms))
+            return postings.members(terms, to_bitmap(wanted))
+        self.charge(4 * count)
+        return postings.members(terms)
+
+
+class Condition:
+    """A subclass overrides `matches`, `test` or both, since each is defined by the other."""
+
+    context: Context
+    size: int  # an estimate of the matches, which affects only the order of evaluation
+    is_scored = False
+
+    def matches(self) -> Array:
+        return self.filter(Among(self.context, self.context.documents).matches())
+
+    def test(self, ids: Array) -> Array:
+        """Return for each document whether it matches."""
+        return self.context.contains(self.matches(), ids)
+
+    def filter(self, ids: Array) -> Array:
+        return ids.compress(self.test(ids))
+
+    def scores(self, ids: Array) -> Array:
+        """Return the scores of matching documents, whose IDs ascend."""
+        return np.zeros(len(ids))
+
+    def scores_or_zero(self, ids: Array) -> Array:
+        """Like `scores`, for documents that need not match."""
+        self.context.charge(8 * len(ids))
+        scores, matching = np.zeros(len(ids)), self.test(ids).nonzero()[0]
+        if len(matching):
+            scores[matching] = self.scores(ids[matching])
+        return scores
+
+
+class Among(Condition):
+    def __init__(self, context: Context, members: BitMap) -> None:
+        self.context, self._members, self.size = context, members, len(members)
+
+    def matches(self) -> Array:
+        self.context.charge(3 * self.size)
+        return to_array(self._members)
+
+    def test(self, ids: Array) -> Array:
+        if self.size < 1000 + 4 * len(ids):
+            return super().test(ids)
+        self.context.charge(10_000 + 30 * len(ids))
+        return self.context.contains(to_array(self._members & to_bitmap(ids)), ids)
+
+
+class Intersection(Condition):
+    def __init__(self, context: Context, children: list[Condition]) -> None:
+        self.context = context
+        self._scored = [child for child in children if child.is_scored]  # summed in query order
+        self._by_size = sorted(children, key=_size)
+        self.size = self._by_size[0].size
+        self.is_scored = bool(self._scored)
+
+    def matches(self) -> Array:
+        ids = self._by_size[0].matches()
+        for child in self._by_size[1:]:
+            if len(ids):
+                ids = child.filter(ids)
+        return ids
+
+    def filter(self, ids: Array) -> Array:
+        for child in self._by_size:
+            if len(ids):
+                ids = child.filter(ids)
+        return ids
+
+    def test(self, ids: Array) -> Array:
+        return self.context.contains(self.filter(ids), ids)
+
+    def scores(self, ids: Array) -> Array:
+        return sum((child.scores(ids) for child in self._scored), np.zeros(len(ids)))
+
+
+class Union(Condition):
+    def __init__(self, context: Context, children: list[Condition]) -> None:
+        self.context, self.children = context, children
+        self.size = sum(map(_size, children))
+        self.is_scored = any(child.is_scored for child in children)
+
+    def matches(self) -> Array:
+        parts = [child.matches() for child in self.children]
+        if len(parts) == 1:
+            return parts[0]
+        return self.context.distinct(np.concatenate([NO_IDS, *parts]))
+
+    def test(self, ids: Array) -> Array:
+        if self.size < len(ids):
+            return super().test(ids)
+        matching = np.zeros(len(ids), bool)
+        for child in self.children:
+            matching |= child.test(ids)
+        return matching
+
+    def scores(self, ids: Array) -> Array:
+        parts = (child.scores_or_zero(ids) for child in self.children if child.is_scored)
+        return sum(parts, np.zeros(len(ids)))
+
+
+class Complement(Condition):
+    def __init__(self, context: Context, child: Condition) -> None:
+        self.context, self._child, self.size = context, child, len(context.documents)
+
+    def test(self, ids: Array) -> Array:
+        self.context.charge(2 * len(ids))
+        return ~self._child.test(ids)
+
+
+class Boost(Among):
+    """Matches every document, and scores those that match its child."""
+
+    def __init__(self, context: Context, child: Condition) -> None:
+        super().__init__(context, context.documents)
+        self._child, self.is_scored = child, child.is_scored
+
+    def scores(self, ids: Array) -> Array:
+        return self._child.scores_or_zero(ids)

@@ -1,0 +1,135 @@
+"""The reply to FT.SEARCH. It holds its own sources, so later writes do not change it."""
+
+from functools import partial
+from math import inf
+from typing import Any, Final
+
+from respkv.json.paths import Path, compile_path
+from respkv.keyspace.types.document import parse_json, print_json
+from respkv.search.index.documents import Source
+from respkv.search.query.request import Request
+from respkv.search.schema import Schema
+from respkv.steps import Steps
+from respkv.wire.reply import DoubleText, MapReply, PerProtocol, Reply, SteppedReply
+
+Fields = dict[bytes, bytes]
+
+_STEPPED_RESULTS: Final = 1000  # a larger page is formatted incrementally
+_STEPPED_BYTES: Final = 2 << 20
+_REPLY_NAMES: Final = [b"attributes", b"format", b"results", b"total_results", b"warning"]
+
+
+def format_number(number: float) -> bytes:
+    """Return the shortest text that reads back as the same number."""
+    return repr(number).removesuffix(".0").encode()
+
+
+class Results:
+    """One page. `scores`, `sources` and each list of `distances` are in the order of the keys."""
+
+    def __init__(self, schema: Schema, request: Request, total: int, keys: list[bytes]) -> None:
+        self._schema, self._request, self._total, self._keys = schema, request, total, keys
+        self.scores: list[float] | None = None
+        self.distances: dict[bytes, list[float]] = {}
+        self.sources: list[Source] = []
+        self.source_bytes = 0
+
+    def needs_sources(self) -> bool:
+        returned = self._request.returned
+        return returned is None or any(name not in self.distances for name in returned.values())
+
+    def reply(self) -> Reply:
+        selected = self._selected() if self._request.has_content else []
+        if len(self._keys) > _STEPPED_RESULTS or self.source_bytes > _STEPPED_BYTES:
+            return SteppedReply(self._in_steps(selected), [self.sources])
+        if not self._request.has_content:
+            return self._finish(None)
+        if self._request.returned is None and not selected:
+            return self._finish(list(map(self._whole, self.sources)))
+        return self._finish([self._fields(at, selected) for at in range(len(self._keys))])
+
+    def _in_steps(self, selected: list[tuple[bytes, bytes, Path | None]]) -> Steps[Reply]:
+        if not self._request.has_content:
+            return self._finish(None)
+        contents = []
+        for at in range(len(self._keys)):
+            contents.append(self._fields(at, selected))
+            yield 0
+        return self._finish(contents)
+
+    def _finish(self, contents: list[Fields] | None) -> Reply:
+        return PerProtocol(partial(_shape, self._total, self._keys, self.scores, contents))
+
+    def _selected(self) -> list[tuple[bytes, bytes, Path | None]]:
+        """Return the fields to look up: the name in the reply, the identifier, and its path."""
+        schema, returned, sort_by = self._schema, self._request.returned, self._request.sort_by
+        if returned is None:
+            returned = {name: name for name in self.distances}
+            if sort_by is not None and schema.is_json:
+                returned[sort_by] = sort_by
+        selected = []
+        for label, name in returned.items():
+            field = schema.fields.get(name) or schema.fields.get(name.removeprefix(b"@"))
+            identifier = field.identifier if field else name
+            is_path = schema.is_json and (field or name.startswith(b"$"))
+            selected.append((label, identifier, compile_path(identifier) if is_path else None))
+        return selected
+
+    def _whole(self, source: Source) -> Fields:
+        if not isinstance(source, bytes):
+            return source
+        return {b"$": source if self._request.dialect < 3 else b"[%b]" % source}
+
+    def _fields(self, at: int, selected: list[tuple[bytes, bytes, Path | None]]) -> Fields:
+        source = self.sources[at] if self.sources else {}
+        fields: Fields = {}
+        content = None
+        for label, identifier, path in selected:
+            if identifier in self.distances:
+                if (distance := self.distances[identifier][at]) != inf:
+                    fields[label] = format_number(distance)
+            elif not isinstance(source, bytes):
+                if identifier in source:
+                    fields[label] = source[identifier]
+            elif identifier == b"$":
+                fields[label] = self._whole(source)[b"$"]
+            elif path:
+                content = parse_json(source) if content is None else content
+                values = path.values(content)
+                if values and self._request.dialect >= 3:
+                    fields[label] = print_json(values)
+                elif values and values[0] is not None:
+                    fields[label] = _format_value(values[0])
+        if self._request.returned is None:
+            return fields | self._whole(source) | fields  # these come first, and take precedence
+        return fields
+
+
+def _format_value(value: Any) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, bool):
+        return b"%d" % value
+    return format_number(value) if isinstance(value, float) else print_json(value)
+
+
+def _shape(
+    total: int,
+    keys: list[bytes],
+    scores: list[float] | None,
+    contents: list[Fields] | None,
+    protocol: int,
+) -> Reply:
+    columns: dict[bytes, list[Any]] = {b"id": keys}
+    if scores is not None:
+        columns[b"score"] = [DoubleText(format_number(score)) for score in scores]
+    if contents is not None:
+        columns[b"extra_attributes"] = contents
+    if protocol == 2:
+        flat: list[Any] = [total] * (1 + len(columns) * len(keys))
+        for first, column in enumerate(columns.values(), 1):
+            flat[first :: len(columns)] = column
+        return flat
+    names = [*columns, b"values"]
+    results = [MapReply(names, [*row, ()]) for row in zip(*columns.values(), strict=True)]
+    return MapReply(_REPLY_NAMES, [[], b"STRING", results, total, []])

@@ -1,0 +1,133 @@
+"""Runs one FT.SEARCH: finds the matches, orders them, and loads one page."""
+
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any, Final
+
+import numpy as np
+from pyroaring import BitMap
+
+from respkv.search.arguments import invalid, quoted
+from respkv.search.index.documents import Documents, Source, content_of, size_of
+from respkv.search.index.matching import Among, Context
+from respkv.search.index.ordering import Criterion, by_values, descending, select_page
+from respkv.search.index.planner import Plan
+from respkv.search.index.results import Results
+from respkv.search.index.structures.columns import Array
+from respkv.search.query.request import Request
+from respkv.wire.reply import Reply
+
+PAGE_MAX: Final = 100_000
+_LOAD_WORK: Final = 6000
+_PAGE_ADVICE: Final = "ask for a smaller page with LIMIT"
+
+
+class Search:
+    def __init__(
+        self, documents: Documents, request: Request, load: Callable[[bytes], Source]
+    ) -> None:
+        self._documents, self._request, self._load = documents, request, load
+        self._context = Context(documents.ids, documents.marks.values)
+        self._plan = Plan(self._context, documents, request)
+        self._matches = self._plan.root.matches()
+        self._by_distance: Criterion | None = None
+        if self._plan.nearest and request.nearest:
+            ids = self._plan.nearest.candidates(self._matches, request.nearest.count)
+            self._by_distance = by_values(self._context, ids, self._plan.nearest.of(ids))
+            nearest = self._select(ids, [self._by_distance], 0, request.nearest.count)
+            self._matches = np.array(nearest, np.uint32)
+        if self._plan.root.is_scored:
+            self._matches = np.sort(self._matches)
+
+    def reply(self) -> Reply:
+        request, total = self._request, len(self._matches)
+        if min(request.count, total - request.offset) > PAGE_MAX:
+            raise invalid(f"a reply may have at most {PAGE_MAX} results; {_PAGE_ADVICE}")
+        page = self._page(request.offset, request.offset + request.count)
+        keys = self._documents.keys.strings.take(page)
+        results = Results(self._documents.schema, request, total, keys)
+        if request.has_scores:
+            results.scores = self._final_scores(page)
+        if request.has_content:
+            for name in self._plan.distances:
+                results.distances[name] = self._distance(name)(np.array(page, np.uint32)).tolist()
+            if results.needs_sources():
+                self._load_sources(keys, results)
+        return results.reply()
+
+    def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
+        return select_page(self._context, self._documents.keys, ids, criteria, start, stop)
+
+    def _page(self, start: int, stop: int) -> list[int]:
+        ids, name = self._matches, self._request.sort_by
+        if name in self._plan.distances:
+            return self._page_by_distance(name, start, stop)
+        if name is not None:
+            return self._page_by_field(name, start, stop)
+        if self._by_distance:
+            return self._select(ids, [self._by_distance], start, stop)
+        is_ranked = self._plan.root.is_scored and start < min(stop, len(ids))
+        return self._select(ids, [descending(self._by_score)] if is_ranked else [], start, stop)
+
+    def _page_by_field(self, name: bytes, start: int, stop: int) -> list[int]:
+        index = self._documents.fields.get(name)
+        if index is None:
+            raise invalid(f"Property {quoted(name)} not loaded nor in schema; SORTBY needs a field")
+        ids, missing = self._split(index.missing)
+        criteria = index.criteria(self._context, self._load_content)
+        page = self._select(ids, self._directed(criteria), start, stop)
+        return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
+
+    def _page_by_distance(self, name: bytes, start: int, stop: int) -> list[int]:
+        distances = self._plan.distances[name]
+        ids, missing = self._split(distances.index.missing)
+        few = ids if self._request.is_descending else distances.candidates(ids, stop)
+        page = self._select(few, self._directed([self._distance(name)]), start, stop)
+        return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
+
+    def _split(self, missing: BitMap) -> tuple[Array, Array]:
+        """Return the matches that have a value to sort by, and the others, which come last."""
+        if not missing:
+            return self._matches, self._matches[:0]
+        is_missing = Among(self._context, missing).test(self._matches)
+        return self._matches[~is_missing], self._matches[is_missing]
+
+    def _directed(self, criteria: list[Criterion]) -> list[Criterion]:
+        return list(map(descending, criteria)) if self._request.is_descending else criteria
+
+    def _distance(self, name: bytes) -> Criterion:
+        distances = self._plan.distances[name]
+        if self._by_distance and distances is self._plan.nearest:
+            return self._by_distance
+        return distances.of
+
+    @cached_property
+    def _by_score(self) -> Criterion:
+        scores = self._plan.root.scores(self._matches) * self._documents.schema.score
+        return by_values(self._context, self._matches, scores)
+
+    def _final_scores(self, page: list[int]) -> list[float]:
+        if not page or not self._plan.root.is_scored:
+            return [0.0] * len(page)
+        scores = self._by_score(np.array(page, np.uint32))
+        if self._request.scorer == "BM25STD.NORM":
+            scores = scores / (self._by_score(self._matches).max() or 1)
+        elif self._request.scorer == "BM25STD.TANH":
+            scores = np.tanh(scores / 4)
+        return list(scores.tolist())
+
+    def _load_content(self, document: int) -> Any:
+        source = self._load(self._documents.keys.strings.get(document))
+        self._context.charge(5 * size_of(source), "define the field of SORTBY as SORTABLE")
+        return content_of(source)
+
+    def _load_sources(self, keys: list[bytes], results: Results) -> None:
+        fields = len(self._request.returned or ())
+        self._context.charge((_LOAD_WORK + 300 * fields) * len(keys), _PAGE_ADVICE)
+        size, size_max = 0, self._context.work_left
+        for source in map(self._load, keys):
+            results.sources.append(source)
+            size += size_of(source)
+            if size > size_max:
+                self._context.charge(size, _PAGE_ADVICE)
+        results.source_bytes = size

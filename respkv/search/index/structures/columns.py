@@ -1,0 +1,110 @@
+"""Arrays that are indexed by small integers, and the account of an index's memory."""
+
+import mmap
+from array import array
+from typing import Any, Final, Generic, TypeVar
+
+import numpy as np
+from numpy.typing import DTypeLike, NDArray
+
+Array = NDArray[Any]
+Item = TypeVar("Item")
+
+BYTES_OVERHEAD: Final = 41  # of a bytes object, with the allocator's mean padding
+NO_IDS: Final = np.zeros(0, np.uint32)
+_COPIED_ITEMS_MAX: Final = 1 << 15
+_RESERVED_ITEMS: Final = 1 << 24
+
+
+def reserve(count: int, dtype: DTypeLike) -> Array:
+    """Return zeros whose pages take no memory until they are written."""
+    pages = mmap.mmap(-1, count * np.dtype(dtype).itemsize, access=mmap.ACCESS_COPY)
+    return np.frombuffer(pages, dtype)
+
+
+class Memory:
+    """The estimated bytes of an index's live entries, and the lists that hold its data."""
+
+    def __init__(self) -> None:
+        self.used = 0
+        self._lists: list[tuple[list[Any], int]] = []
+
+    def register(self, items: list[Item], freed_per_step: int) -> list[Item]:
+        self._lists.append((items, freed_per_step))
+        return items
+
+    def free_some(self) -> bool:
+        """Free about a millisecond's worth; return whether more is left."""
+        if self._lists:
+            items, count = self._lists[-1]
+            del items[-count:]
+            if not items:
+                self._lists.pop()
+        return bool(self._lists)
+
+
+class Column:
+    """A growing numpy array. Once it is large it reserves address space, to avoid long copies."""
+
+    def __init__(self, memory: Memory, dtype: DTypeLike) -> None:
+        self.values: Array = np.zeros(64, dtype)
+        memory.register([self], 1)
+
+    def set(self, position: int, value: float) -> None:
+        try:
+            self.values[position] = value
+        except IndexError:
+            old = self.values
+            if position < _COPIED_ITEMS_MAX:
+                self.values = np.zeros(2 * position, old.dtype)
+            else:
+                self.values = reserve(max(_RESERVED_ITEMS, 2 * position), old.dtype)
+            self.values[: len(old)] = old
+            self.values[position] = value
+
+
+class ObjectColumn(Generic[Item]):
+    """A growing list in chunks of 256. Chunks that were never written share one list."""
+
+    def __init__(self, memory: Memory, default: Item) -> None:
+        self._blank = [default] * 256
+        self._chunks: list[list[Item]] = memory.register([], 8)
+
+    def get(self, position: int) -> Item:
+        try:
+            return self._chunks[position >> 8][position & 255]
+        except IndexError:
+            return self._blank[0]
+
+    def take(self, positions: list[int]) -> list[Item]:
+        """Return the items at positions that have been set."""
+        chunks = self._chunks
+        return [chunks[position >> 8][position & 255] for position in positions]
+
+    def set(self, position: int, item: Item) -> None:
+        chunks, number = self._chunks, position >> 8
+        if number >= len(chunks):
+            chunks += [self._blank] * (number + 1 - len(chunks))
+        if chunks[number] is self._blank:
+            chunks[number] = self._blank.copy()
+        chunks[number][position & 255] = item
+
+
+class IdPool:
+    """Allocates integers below `end`, and reuses released ones. 0 stands for none."""
+
+    def __init__(self) -> None:
+        self.end = 1
+        self._released = array("I")
+
+    def __len__(self) -> int:
+        return self.end - 1 - len(self._released)
+
+    def allocate(self) -> int:
+        if self._released:
+            return self._released.pop()
+        self.end += 1
+        return self.end - 1
+
+    def release(self, number: int) -> None:
+        self._released.append(number)

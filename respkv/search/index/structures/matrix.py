@@ -1,0 +1,65 @@
+"""Rows of equal width, of which each document owns any number: vectors, or coordinates."""
+
+from collections.abc import Iterator
+from typing import Final
+
+import numpy as np
+from numpy.typing import DTypeLike
+
+from respkv.search.index.structures.columns import Array, Column, IdPool, Memory, reserve
+
+_BLOCK_BYTES: Final = 4 << 20
+_BATCH_BYTES: Final = 1 << 18  # a copy of this size stays in the processor's cache
+
+
+class Matrix:
+    def __init__(self, memory: Memory, width: int, dtype: DTypeLike) -> None:
+        self._memory = memory
+        self._width = width
+        self._dtype = np.dtype(dtype)
+        self.row_bytes = width * self._dtype.itemsize
+        self._block_rows = _BLOCK_BYTES // self.row_bytes
+        self._blocks: list[Array] = memory.register([], 1)
+        self.rows = IdPool()
+        self.owners = Column(memory, np.uint32)  # 0 for an unused row
+        self.first_rows = Column(memory, np.uint32)  # by document
+        self._next_rows = Column(memory, np.uint32)  # of the same document
+
+    def add(self, document: int, values: list[Array]) -> list[int]:
+        rows = [0]
+        for value in values:
+            row = self.rows.allocate()
+            block, at = divmod(row, self._block_rows)
+            if block == len(self._blocks):
+                zeros = reserve(self._block_rows * self._width, self._dtype)
+                self._blocks.append(zeros.reshape(-1, self._width))
+            self._blocks[block][at] = value
+            self.owners.set(row, document)
+            self._next_rows.set(row, rows[-1])
+            rows.append(row)
+        self.first_rows.set(document, rows[-1])
+        self._memory.used += len(values) * (self.row_bytes + 12)
+        return rows[1:]
+
+    def remove(self, document: int) -> None:
+        row = self.first_rows.values.item(document)
+        while row:
+            self.owners.values[row] = 0
+            self.rows.release(row)
+            self._memory.used -= self.row_bytes + 12
+            row = self._next_rows.values.item(row)
+
+    def scan(self) -> Iterator[Array]:
+        """Yield all rows, also the unused ones, in batches and without copying."""
+        for number, block in enumerate(self._blocks):
+            yield block[: self.rows.end - number * self._block_rows]
+
+    def gather(self, rows: Array) -> Iterator[Array]:
+        """Yield copies of some rows, whose numbers ascend, in batches."""
+        start, batch_rows = 0, _BATCH_BYTES // self.row_bytes
+        while start < len(rows):
+            block = rows.item(start) // self._block_rows
+            offsets = rows[start : start + batch_rows] - block * self._block_rows
+            offsets = offsets[offsets < self._block_rows]
+            yield self._blocks[block].take(offsets, axis=0)
+            start += len(offsets)

@@ -1,0 +1,125 @@
+"""The arguments of FT.SEARCH: a query and its options."""
+
+from typing import Final
+
+from respkv.search.arguments import Arguments, invalid, parse_count, quoted, unsupported
+from respkv.search.query import tree
+from respkv.search.query.parser import Parser, parse_slop
+from respkv.search.query.values import find_field, make_circle, make_range, parse_number
+from respkv.search.schema import FIELDS_MAX, Schema, parse_language
+
+ARGUMENTS_MAX: Final = 32_768
+RETURN_MAX: Final = 1024
+_SCORERS: Final = ("BM25STD", "BM25STD.NORM", "BM25STD.TANH", "BM25")
+_UNSUPPORTED: Final = frozenset(
+    "HIGHLIGHT SUMMARIZE EXPANDER EXPLAINSCORE PAYLOAD WITHPAYLOADS WITHSORTKEYS FORMAT".split()
+)
+
+
+class Request:
+    """A parsed FT.SEARCH. The class attributes are the defaults."""
+
+    offset = 0
+    count = 10
+    dialect = 1
+    has_content = True
+    has_scores = False
+    returned: dict[bytes, bytes] | None = None  # fields or paths, by their name in the reply
+    sort_by: bytes | None = None
+    is_descending = False
+    is_verbatim = False
+    scorer = "BM25STD"
+    slop = -1
+    in_order = False
+    _text_fields: tree.Names = None
+
+    def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
+        if len(items) > ARGUMENTS_MAX:
+            raise invalid(f"FT.SEARCH may have at most {ARGUMENTS_MAX} arguments")
+        self.language = schema.language
+        self._stopwords = stopwords
+        self._parameters: dict[bytes, bytes] = {}
+        self._filters: list[tree.Node] = []
+        arguments = Arguments(items)
+        text = arguments.take("FT.SEARCH")
+        while arguments.remaining:
+            self._parse_option(arguments.keyword("FT.SEARCH"), arguments, schema)
+        parser = Parser(text, schema, self._parameters, self.dialect, self._stopwords)
+        root = parser.parse(self._text_fields)
+        self.root = tree.And([root, *self._filters]) if self._filters else root
+        self.nearest = parser.nearest
+
+    def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
+        match option:
+            case "LIMIT":
+                self.offset = parse_count(arguments.take(option), option)
+                self.count = parse_count(arguments.take(option), option)
+            case "DIALECT":
+                self.dialect = parse_count(arguments.take(option), option, 1, 3)
+            case "PARAMS":
+                items = arguments.counted(option, ARGUMENTS_MAX)
+                before = len(self._parameters)
+                self._parameters.update(zip(items[::2], items[1::2], strict=False))
+                if 2 * (len(self._parameters) - before) != len(items):
+                    raise invalid("PARAMS needs distinct names, each followed by its value")
+            case "RETURN":
+                self._parse_return(Arguments(arguments.counted(option, 3 * RETURN_MAX)))
+            case "SORTBY":
+                if self.sort_by is not None:
+                    raise unsupported("a second SORTBY")
+                name = arguments.take(option)
+                self.sort_by = name if name in schema.fields else name.removeprefix(b"@")
+                self.is_descending = not arguments.accept(b"ASC") and arguments.accept(b"DESC")
+            case "NOCONTENT":
+                self.has_content = False
+            case "WITHSCORES":
+                self.has_scores = True
+            case "VERBATIM":
+                self.is_verbatim = True
+            case "NOSTOPWORDS":
+                self._stopwords = frozenset()
+            case "LANGUAGE":
+                self.language = parse_language(arguments)
+            case "SCORER":
+                self.scorer = arguments.keyword(option)
+                if self.scorer not in _SCORERS:
+                    raise invalid(f"SCORER {quoted(self.scorer)} is not supported; use BM25STD")
+            case "SLOP":
+                self.slop = parse_slop(arguments.take(option))
+            case "INORDER":
+                self.in_order = True
+            case "INFIELDS":
+                names = dict.fromkeys(arguments.counted(option, FIELDS_MAX))
+                fields = tuple(find_field(schema, name, "TEXT").name for name in names)
+                self._text_fields = fields or None
+            case "INKEYS":
+                self._filters.append(tree.Keys(arguments.counted(option, ARGUMENTS_MAX)))
+            case "FILTER":
+                name = find_field(schema, arguments.take(option), "NUMERIC").name
+                low, high = _bound(arguments.take(option)), _bound(arguments.take(option))
+                self._filters.append(make_range(name, *low, *high))
+            case "GEOFILTER":
+                name = find_field(schema, arguments.take(option), "GEO").name
+                self._filters.append(make_circle(name, [arguments.take(option) for _ in range(4)]))
+            case "TIMEOUT":  # a result is never partial, and its work has a fixed limit
+                parse_count(arguments.take(option), option)
+            case "WITHCOUNT" | "WITHOUTCOUNT":  # the total is always exact
+                pass
+            case _ if option in _UNSUPPORTED:
+                raise unsupported(f"the option {option} of FT.SEARCH")
+            case _:
+                raise invalid(f"Unknown argument {quoted(option)} of FT.SEARCH; see docs/search.md")
+
+    def _parse_return(self, arguments: Arguments) -> None:
+        returned = self.returned = self.returned or {}
+        while arguments.remaining:
+            name = arguments.take("RETURN")
+            returned.setdefault(arguments.take("AS") if arguments.accept(b"AS") else name, name)
+        if len(returned) > RETURN_MAX:
+            raise invalid(f"RETURN may name at most {RETURN_MAX} fields")
+        if not returned:
+            self.has_content = False
+
+
+def _bound(raw: bytes) -> tuple[float, bool]:
+    return parse_number(raw.removeprefix(b"(")), raw.startswith(b"(")
