@@ -47,7 +47,7 @@ class Context:
             self._marks[members] = False
 
     def positions(self, members: Array, ids: Array) -> Array:
-        """Return the position of each of `ids` in `members`, which is sorted and has them all."""
+        """Return where each of `ids` is or belongs in `members`, which is sorted."""
         self.charge(25 * len(ids))
         return members.searchsorted(ids)
 
@@ -62,7 +62,7 @@ class Context:
         if wanted is not None and count > 1000 + 4 * len(wanted) * len(terms):
             self.charge((5000 + 30 * len(wanted)) * len(terms))
             return postings.members(terms, to_bitmap(wanted))
-        self.charge(4 * count)
+        self.charge(8 * count)
         return postings.members(terms)
 
 
@@ -87,13 +87,17 @@ class Condition:
         """Return the scores of matching documents, whose IDs ascend."""
         return np.zeros(len(ids))
 
-    def scores_or_zero(self, ids: Array) -> Array:
-        """Like `scores`, for documents that need not match."""
-        self.context.charge(8 * len(ids))
-        scores, matching = np.zeros(len(ids)), self.test(ids).nonzero()[0]
-        if len(matching):
-            scores[matching] = self.scores(ids[matching])
-        return scores
+    def add_scores(self, ids: Array, totals: Array) -> None:
+        """Like `scores`, for documents that need not match; adds to their `totals`."""
+        if 8 * self.size < len(ids):
+            own = np.sort(self.matches())
+            places = self.context.positions(ids, own)
+            places = places[ids.take(places, mode="clip") == own]
+        else:
+            places = self.test(ids).nonzero()[0]
+        if len(places):
+            self.context.charge(8 * len(places))
+            totals[places] += self.scores(ids[places])
 
 
 class Among(Condition):
@@ -136,6 +140,7 @@ class Intersection(Condition):
         return self.context.contains(self.filter(ids), ids)
 
     def scores(self, ids: Array) -> Array:
+        self.context.charge(3 * len(self._scored) * len(ids))
         return sum((child.scores(ids) for child in self._scored), np.zeros(len(ids)))
 
 
@@ -146,22 +151,31 @@ class Union(Condition):
         self.is_scored = any(child.is_scored for child in children)
 
     def matches(self) -> Array:
-        parts = [child.matches() for child in self.children]
-        if len(parts) == 1:
-            return parts[0]
-        return self.context.distinct(np.concatenate([NO_IDS, *parts]))
+        if len(self.children) == 1:
+            return self.children[0].matches()
+        parts, count = [NO_IDS], 0
+        for child in self.children:
+            parts.append(child.matches())
+            count += len(parts[-1])
+            if count > 4 * len(self.context.documents):  # limits the memory of duplicates
+                parts, count = [self.context.distinct(np.concatenate(parts))], 0
+        return self.context.distinct(np.concatenate(parts))
 
     def test(self, ids: Array) -> Array:
         if self.size < len(ids):
             return super().test(ids)
+        self.context.charge(len(self.children) * len(ids) / 4)
         matching = np.zeros(len(ids), bool)
         for child in self.children:
             matching |= child.test(ids)
         return matching
 
     def scores(self, ids: Array) -> Array:
-        parts = (child.scores_or_zero(ids) for child in self.children if child.is_scored)
-        return sum(parts, np.zeros(len(ids)))
+        totals = np.zeros(len(ids))
+        for child in self.children:
+            if child.is_scored:
+                child.add_scores(ids, totals)
+        return totals
 
 
 class Complement(Condition):
@@ -169,7 +183,7 @@ class Complement(Condition):
         self.context, self._child, self.size = context, child, len(context.documents)
 
     def test(self, ids: Array) -> Array:
-        self.context.charge(2 * len(ids))
+        self.context.charge(3 * len(ids))
         return ~self._child.test(ids)
 
 
@@ -181,4 +195,6 @@ class Boost(Among):
         self._child, self.is_scored = child, child.is_scored
 
     def scores(self, ids: Array) -> Array:
-        return self._child.scores_or_zero(ids)
+        totals = np.zeros(len(ids))
+        self._child.add_scores(ids, totals)
+        return totals

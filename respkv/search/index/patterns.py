@@ -27,7 +27,7 @@ def expand(context: Context, terms: Dictionary, pattern: Pattern) -> list[int]:
         expression = _compile(pattern)
     for strings, ids in terms.with_prefix(pattern.parts[0]):
         if expression is None:
-            context.charge(200 * len(ids), _ADVICE)
+            context.charge(400 * len(ids), _ADVICE)
             found += ids
         else:
             per_byte = 10 + length + 4 * len(pattern.parts)

@@ -81,7 +81,8 @@ class Search:
     def _page_by_distance(self, name: bytes, start: int, stop: int) -> list[int]:
         distances = self._plan.distances[name]
         ids, missing = self._split(distances.index.missing)
-        few = ids if self._request.is_descending else distances.candidates(ids, stop)
+        needs_all = self._request.is_descending or distances is self._plan.nearest
+        few = ids if needs_all else distances.candidates(ids, stop)
         page = self._select(few, self._directed([self._distance(name)]), start, stop)
         return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
 

@@ -77,6 +77,6 @@ class InRange(Condition):
     def test(self, ids: Array) -> Array:
         if self._index.multi_valued:
             return self.context.contains(self._index.sorted.documents(self._span), ids)
-        self.context.charge(10 * len(ids))
+        self.context.charge(6 * len(ids))
         values = self._index.first.values.take(ids)
         return (values >= self._node.low) & (values <= self._node.high)

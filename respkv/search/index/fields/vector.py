@@ -129,17 +129,28 @@ class Distances:
     def _bounds(self, rows: Array) -> tuple[Array, Array]:
         """Return a lower and an upper bound for the distance of each row."""
         index, norm = self.index, _norm(self._vector)
-        products = self._products(rows, (self._vector / norm).astype(index.dtype)).astype(float)
-        norms = index.norms.values.take(rows)
         rounding = (index.field.dimensions + 8) * (float(np.finfo(index.dtype).eps) + 1e-15)
+        # In place, because allocating an array of this size takes longer than the arithmetic.
+        estimate = self._products(rows, (self._vector / -norm).astype(index.dtype)).astype(float)
+        error = norms = index.norms.values.take(rows)
         if index.field.metric == "COSINE":
-            estimate, error = 1 - products / norms, rounding + _UNDERFLOW / norms
+            estimate /= norms
+            estimate += 1
+            np.divide(_UNDERFLOW, norms, out=error)
+            error += rounding
         elif index.field.metric == "IP":
-            estimate, error = 1 - norm * products, norm * (rounding * norms + _UNDERFLOW) + 1e-15
+            estimate *= norm
+            estimate += 1
+            error *= norm * rounding
+            error += norm * _UNDERFLOW + 1e-15
         else:
-            squares = norms * norms + norm * norm
-            estimate, error = squares - 2 * norm * products, rounding * squares + norm * _UNDERFLOW
-        return estimate - error, estimate + error
+            squares = np.square(norms, out=error)
+            squares += norm * norm
+            estimate *= 2 * norm
+            estimate += squares
+            error *= rounding
+            error += norm * _UNDERFLOW
+        return estimate - error, np.add(estimate, error, out=estimate)
 
     def _products(self, rows: Array, unit: Array) -> Array:
         matrix = self._matrix
