@@ -98,7 +98,8 @@ class Proximity(Intersection):
         fits = last < value_ends[value_ends.searchsorted(first)]
         if self._slop >= 0:
             fits &= last - first < len(places) + self._slop
-        return ids.take(ends.searchsorted(first[fits], "right"))
+        matching: Array = ends.searchsorted(first[fits], "right")
+        return ids[matching]
 
     def _places(self, index: TextIndex, text: Array) -> Iterator[Array]:
         for word in self._words:

@@ -233,8 +233,8 @@ class Parser:
             low_mark, low, high_mark, high = self._expect(_RANGE, "[low high]").groups()
             if low_mark and not high:
                 raise self._expected("two bounds")
-            low, high = self._number(low), self._number(high or low)
-            return make_range(field.name, low, bool(low_mark), high, bool(high_mark))
+            first, last = self._number(low), self._number(high or low)
+            return make_range(field.name, first, bool(low_mark), last, bool(high_mark))
         items = self._bracketed()
         if field.kind == "GEO":
             return make_circle(field.name, [self._value(item) for item in items])

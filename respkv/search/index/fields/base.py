@@ -39,7 +39,7 @@ class FieldIndex(ABC, Generic[Parsed]):
         if self._path is None:
             value = content.get(self.field.identifier)
             return [] if value is None else [value]
-        values = []
+        values: list[Any] = []
         for found in self._path.values(content):
             values += found if self._is_several(found) else [found]
         check_count(len(values))

@@ -64,4 +64,4 @@ class InCircle(Condition):
         for points in matrix.gather(rows):
             x, y, z = np.square(points - self._center).T
             inside.append(np.sqrt(x + y + z) <= self._chord)
-        return matrix.owners.values.take(rows[np.concatenate(inside)])
+        return matrix.owners.values.take(rows.compress(np.concatenate(inside)))
