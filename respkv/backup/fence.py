@@ -6,13 +6,12 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.backup.errors import BackupError
-from respkv.errors import NeedsUpgrade
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.base import PIECE_BYTES, Command
 from respkv.remote.client import Refused, Unreachable, pack_command
 from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys
 from respkv.remote.pipeline import Pipeline
-from respkv.remote.refusals import code_of, is_unknown_command
+from respkv.remote.refusals import code_of, is_missing_feature
 from respkv.remote.router import Router
 
 COMMAND: Final = b"RESPKV.RESTORE"
@@ -123,7 +122,6 @@ def open_fence(router: Router) -> Fence | None:
     try:
         return Fence(router)
     except Refused as refusal:
-        is_old = is_unknown_command(refusal) or str(refusal) == NeedsUpgrade.default_text.decode()
-        if is_old or code_of(refusal) == "NOPERM":
+        if is_missing_feature(refusal) or code_of(refusal) == "NOPERM":
             return None
         raise

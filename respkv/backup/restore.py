@@ -17,6 +17,7 @@ from respkv.backup.fence import MARKER, Fence
 from respkv.backup.history.cut import Cut
 from respkv.backup.history.replay import replay
 from respkv.backup.history.source import History
+from respkv.backup.index_plan import plan_indexes
 from respkv.backup.key_writer import Existing, KeyWriter
 from respkv.backup.progress import progress_bar
 from respkv.commands.arguments import INT64_MAX
@@ -27,14 +28,19 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
+from respkv.keyspace.types.values import type_name
 from respkv.remote.capacity import (
     EVICTED,
+    PROBED_KEY,
+    UPGRADE,
     EvictionWatch,
     count_keys,
     exceeded_maxmemory,
+    missing_types,
     node_infos,
 )
 from respkv.remote.client import Refused, pack_command
+from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
@@ -51,7 +57,7 @@ _RESET_RULES: Final = (b"resetpass", b"resetkeys", b"resetchannels", b"clearsele
 
 @dataclass
 class RestoreOptions:
-    """What to restore. With `matches`, only keys are restored, and the target may have data."""
+    """What to restore. With `matches`, only keys and their indexes; the target may have data."""
 
     matches: Matcher | None = None
     keeps_existing: bool = False
@@ -59,6 +65,7 @@ class RestoreOptions:
     shifts_deadlines: bool = False
     restores_users: bool = True
     is_dry_run: bool = False
+    restores_indexes: bool = True
 
 
 @dataclass
@@ -72,6 +79,7 @@ class Outcome:
     shift_ms: int = 0
     memory_bytes: int = 0  # an estimate, of all keys at the cut
     libraries: list[str] = field(default_factory=list)
+    indexes: list[str] = field(default_factory=list)
     users: list[str] = field(default_factory=list)
     kept_users: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
@@ -142,6 +150,8 @@ class Restore:
         self._now_ms = 0  # by the target's clock
         self._partitions = 0  # that have been replayed
         self._libraries = Libraries()
+        self._indexes: Definitions = {}
+        self._missing_types: set[str] = set()
         self._users = Users()
         self._forgotten = Forgotten()
 
@@ -162,6 +172,9 @@ class Restore:
             self._marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
         if self._fence is None:
             outcome.warnings.append(UNFENCED)
+            self._missing_types = missing_types(partial(router.call, key=PROBED_KEY))
+        if self._missing_types:  # any partition may have them, so this takes a pass of its own
+            replay(self._history, self._cut, self._check_types)
         seconds, microseconds = map(int, router.call(b"TIME"))
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
@@ -178,10 +191,40 @@ class Restore:
             raise
         if not options.is_dry_run:
             self._count(writer, evictions)
+        self._create_indexes()
         if is_full:
             self._finish()
         elif self._fence and not options.is_dry_run:
             self._fence.finish(has_marker=False)
+
+    def _check_types(self, keyspace: Keyspace, offset_ms: int) -> None:
+        matches = self._options.matches
+        for _, database in self._databases_of(keyspace):
+            for key, value, _ in database.iter_items():
+                if type_name(value) in self._missing_types and (matches is None or matches(key)):
+                    raise BackupError(
+                        f"the target lacks the type {type_name(value)} of the key "
+                        f"{_text(key[:100])!r}: {UPGRADE}, or choose other keys with --match"
+                    )
+
+    def _plan_indexes(self, keyspace: Keyspace) -> None:
+        """Only a single partition can have indexes, so this fails before anything is written."""
+        options = self._options
+        if options.restores_indexes and options.db in (None, 0):
+            is_old = bool(self._missing_types)  # search came with the JSON type
+            planned, warnings = plan_indexes(keyspace, options.matches, self._router, is_old)
+            self._indexes |= planned
+            self.outcome.warnings += warnings
+
+    def _create_indexes(self) -> None:
+        for name, arguments in self._indexes.items():
+            try:
+                if not self._options.is_dry_run:
+                    put_index(self._call_if_latest, name, arguments)
+            except Refused as refusal:
+                refusal.add_note("To restore all but the search indexes, add --no-indexes.")
+                raise
+            self.outcome.indexes.append(_text(name))
 
     def _count(self, writer: KeyWriter, evictions: EvictionWatch) -> None:
         """Count the keys that the target had, and fail if it has evicted any."""
@@ -207,6 +250,7 @@ class Restore:
         self, writer: KeyWriter, bar: Any, keyspace: Keyspace, offset_ms: int
     ) -> None:
         databases = self._databases_of(keyspace)
+        self._plan_indexes(keyspace)
         if not (self.outcome.has_begun or self._options.is_dry_run):
             self._begin()
         keys = sum([database.size() for _, database in databases])
@@ -355,11 +399,11 @@ class Restore:
         if default_rules is not None:  # last, because it may lock this connection out
             router.call(*_set_user(DEFAULT, default_rules))
 
-    def _call_if_latest(self, *argv: bytes) -> None:
+    def _call_if_latest(self, *argv: bytes) -> Any:
         """Change what all partitions share, which no batch can do."""
         if self._fence is not None:
             self._fence.check()
-        self._router.call(*argv)
+        return self._router.call(*argv)
 
     def _new_users(self) -> dict[bytes, bytes]:
         """Return the users to create. The target's own are kept, so its logins go on working."""

@@ -11,6 +11,7 @@ import redis.asyncio.cluster
 from redis.asyncio.connection import parse_url
 
 from respkv.client.connections import Address, Rotation, connection_class, retries_of
+from respkv.client.namespaces import with_retried_pipelines
 from respkv.client.queued import Queued, is_part_of_request
 from respkv.client.request import (
     RETRY_SECONDS,
@@ -130,6 +131,14 @@ class Redis(redis.asyncio.Redis):
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
         return adopt(super().pipeline(*args, **options), Pipeline, self.retries)
+
+    def json(self, *args: Any, **options: Any) -> Any:
+        """Return the JSON commands."""
+        return with_retried_pipelines(super().json(*args, **options), Pipeline)
+
+    def ft(self, *args: Any, **options: Any) -> Any:
+        """Return the search commands."""
+        return with_retried_pipelines(super().ft(*args, **options), Pipeline)
 
 
 class RedisCluster(redis.asyncio.cluster.RedisCluster):

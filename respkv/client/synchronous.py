@@ -13,6 +13,7 @@ import redis.cluster
 from redis.connection import parse_url
 
 from respkv.client.connections import Rotation, connection_class, retries_of
+from respkv.client.namespaces import with_retried_pipelines
 from respkv.client.queued import Queued, is_part_of_request
 from respkv.client.request import (
     RETRY_SECONDS,
@@ -149,6 +150,14 @@ class Redis(redis.Redis):
         """Return a pipeline."""
         return adopt(super().pipeline(*args, **options), Pipeline, self.retries)
 
+    def json(self, *args: Any, **options: Any) -> Any:
+        """Return the JSON commands."""
+        return with_retried_pipelines(super().json(*args, **options), Pipeline)
+
+    def ft(self, *args: Any, **options: Any) -> Any:
+        """Return the search commands."""
+        return with_retried_pipelines(super().ft(*args, **options), Pipeline)
+
 
 class RedisCluster(_Routing):
     """The client for cluster mode."""
@@ -169,3 +178,7 @@ class RedisCluster(_Routing):
         """Return a pipeline."""
         pipeline = corrected(super().pipeline(*args, **options), Strategy)
         return adopt(pipeline, ClusterPipeline, self.retries)
+
+    def json(self, *args: Any, **options: Any) -> Any:
+        """Return the JSON commands."""
+        return with_retried_pipelines(super().json(*args, **options), ClusterPipeline)

@@ -20,7 +20,7 @@ from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
 from respkv.config.tokenizer import quoted_word, to_bytes
-from respkv.config.unsupported_directives import REFUSED, module_setting
+from respkv.config.unsupported_directives import REFUSED, ignored_module, module_setting
 
 __all__ = [
     "BufferLimit",
@@ -260,6 +260,9 @@ class Config:
         if name in IGNORED:
             if arguments != IGNORED[name]:
                 self._ignored[name] = None
+            return
+        if name == "loadmodule" and arguments and (warning := ignored_module(arguments[0])):
+            self._warnings.append(f"{where}: {warning}")
             return
         why = REFUSED.get(name) or module_setting(name)
         if why is None:

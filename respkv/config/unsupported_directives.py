@@ -1,8 +1,15 @@
 """Directives that are refused, because ignoring them would be unsafe, with the alternatives."""
 
+import re
 from typing import Final
 
-_MODULES: Final = "modules are not supported: remove this line if nothing needs them"
+_MODULES: Final = (
+    "JSON and search are built in, and other modules are not supported: remove this line if "
+    "nothing needs them"
+)
+# The files of the modules that Redis 8, Redis Stack and Valkey's bundle load by default
+_BUILT_IN: Final = r"(lib)?(rejson|redisjson|json|redisearch|search|valkey.?(json|search))\b"
+_BUNDLED: Final = r"(lib)?(redis(bloom|timeseries|gears|graph|compat)|valkey.?bloom)\b"
 _COMMANDS: Final = (
     "commands cannot be renamed: restrict access with requirepass and bind, or deny commands with "
     "ACL rules (-flushall), and remove this line"
@@ -19,6 +26,16 @@ REFUSED: Final = {
     "rename-command": _COMMANDS,
     "sentinel": "nodes elect their own leaders; use --sentinel-port to serve Sentinel clients",
 }
+
+
+def ignored_module(path: str) -> str | None:
+    """Return the warning for a `loadmodule` line of a stock configuration; None for any other."""
+    name = path.rpartition("/")[2].lower()
+    if re.match(_BUILT_IN, name):
+        return f"{name} is not loaded, and its arguments are ignored: JSON and search are built in"
+    if re.match(_BUNDLED, name):
+        return f"{name} is not loaded: its commands are not supported"
+    return None
 
 
 def module_setting(name: str) -> str | None:

@@ -130,7 +130,7 @@ class Service(ABC):
         self._group.heal()
 
     def reset(self) -> None:
-        """Remove all keys, scripts, functions, users and faults. The addresses do not change.
+        """Remove all keys, indexes, scripts, functions, users and faults. The addresses remain.
 
         Raises:
             Error: `dir` was given, so the data is not temporary.

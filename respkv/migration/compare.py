@@ -1,4 +1,4 @@
-"""Compares the keys, values, deadlines and functions of two servers or clusters."""
+"""Compares the keys, values, deadlines, functions and indexes of two servers or clusters."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -15,6 +15,7 @@ from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyReader
 from respkv.migration.unsupported import unsupported_kind
+from respkv.remote.indexes import is_same_index
 
 TTL_TOLERANCE_MS: Final = 1_000  # for a server that reports only TTLs
 
@@ -24,6 +25,7 @@ TYPE: Final = "type"
 VALUE: Final = "value"
 DEADLINE: Final = "deadline"
 LIBRARY: Final = "library"
+INDEX: Final = "index"
 
 
 @dataclass
@@ -39,6 +41,8 @@ class Difference:
         """Return a line that names the two servers as given."""
         if self.kind == LIBRARY:
             return f"the function library {shown(self.key)} differs, or is missing on one side"
+        if self.kind == INDEX:
+            return f"the search index {shown(self.key)} differs, or is missing on one side"
         one, other = [deadline_ms or "none" for deadline_ms in self.deadlines_ms]
         problems = {
             ONLY_IN_FIRST: f"is missing in {second}",
@@ -53,13 +57,14 @@ class Difference:
 class Comparison:
     """One run. Keys and fields that expire meanwhile, by either clock, are not differences.
 
-    With `skips_unsupported`, the second server may lack keys of types that respkv does not have.
+    With `skips_unsupported`, the second server may lack indexes, and keys that an import skips.
     """
 
     def __init__(self, first: KeyReader, second: KeyReader, skips_unsupported: bool) -> None:
         self.keys = 0  # of the first server, that were compared
         self.has_compared_functions = False
         self.skipped = 0  # keys of unsupported types, that only the first server has
+        self.warnings: list[str] = []
         self._readers = first, second
         self._skips_unsupported = skips_unsupported
         is_exact = first.has_absolute_deadlines and second.has_absolute_deadlines
@@ -87,6 +92,22 @@ class Comparison:
             self.has_compared_functions = True
             for line in sorted({code.partition(b"\n")[0] for code in set(ours) ^ set(theirs)}):
                 yield Difference(LIBRARY, 0, line)
+        if pair in (None, (0, 0)):
+            yield from self.index_differences()
+
+    def index_differences(self) -> Iterator[Difference]:
+        """Compare only the definitions of the search indexes."""
+        ours, theirs = [reader.indexes() for reader in self._readers]
+        if ours is None or theirs is None:
+            self.warnings.append("indexes were not compared: a server refuses FT._LIST or FT.INFO")
+            return
+        for name in sorted({*ours, *theirs}):
+            if is_same_index(ours.get(name, []), theirs.get(name, [])):
+                continue
+            if self._skips_unsupported and name in ours:
+                self.warnings.append(f"the search index {shown(name)} is missing or differs")
+            else:
+                yield Difference(INDEX, 0, name)
 
     def _compare(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
         if not keys:
@@ -107,7 +128,9 @@ class Comparison:
             if first is None:
                 return None if second is None else ONLY_IN_SECOND
             if second is None:
-                is_skipped = self._skips_unsupported and one and unsupported_kind(one[0])
+                is_skipped = self._skips_unsupported and (
+                    key in self._readers[0].converted or (one and unsupported_kind(one[0]))
+                )
                 self.skipped += bool(is_skipped)
                 return None if is_skipped else ONLY_IN_FIRST
             if first != second:

@@ -17,14 +17,19 @@ from respkv.migration.server import ALL_SLOTS, Server, time_ms_of
 from respkv.migration.target.batches import Batches
 from respkv.migration.target.deployment import NO_OFFSET, Deployment, Request, is_position_error
 from respkv.migration.target.translation import Translator
-from respkv.migration.target.writes import write_command, write_keys, write_libraries
+from respkv.migration.target.writes import write_command, write_indexes, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported, unsupported_kind
 from respkv.remote.capacity import EVICTED, EvictionWatch, count_keys, node_infos
 from respkv.remote.client import Refused
+from respkv.remote.indexes import Definitions, read_indexes
 from respkv.wire.run import Argv
 
 INCOMPLETE: Final = (
     "The import is incomplete: run the same command again, or empty the target with FLUSHALL."
+)
+UNREAD_INDEXES: Final = (
+    "the search indexes in the snapshot are not imported: create them again with FT.CREATE, or "
+    "import from the running server"
 )
 
 
@@ -36,6 +41,8 @@ class _File:
         self.size = status.st_size
         self.time_ms = status.st_mtime_ns // 1_000_000
         self.libraries: list[bytes] = []
+        self.indexes: Definitions = {}
+        self.has_unread_indexes = False
         self._file = file
         self._name = str(path)
         first = file.read(1)
@@ -47,6 +54,7 @@ class _File:
             rdb = RdbFile(self._file, self._name, unsupported)
             yield from rdb.records(progressed)
             self.libraries = rdb.libraries
+            self.indexes, self.has_unread_indexes = rdb.indexes, rdb.has_unread_indexes
             self.commands_at = rdb.end if rdb.has_tail else self.size
 
     def commands(self, progressed: Progress) -> Iterator[Argv]:
@@ -96,9 +104,12 @@ def _inspect(files: list[_File], deployment: Deployment, request: Request) -> In
         for file in files:
             inventory.add(file.records(inventory.unsupported, bar.update))
             inventory.libraries += len(file.libraries)
+            inventory.add_indexes(file.indexes, deployment)
             translator = Translator(deployment, request, inventory.unsupported)
             for argv in file.commands(bar.update):
                 inventory.commands += bool(translator.translate(argv, file.time_ms))
+    if any([file.has_unread_indexes for file in files]):
+        inventory.warnings.append(UNREAD_INDEXES)
     if inventory.commands:  # they may extend a deadline, so every key is written
         inventory.expired = inventory.expired_ms = 0
     return inventory
@@ -110,6 +121,8 @@ def _write(files: list[_File], batches: Batches, inventory: Inventory, replaces:
         for file in files:
             write_keys(batches, file.records(skipped, bar.update), inventory.expired_ms, replaces)
             write_libraries(batches, file.libraries)
+            if file.indexes:
+                write_indexes(batches, inventory.indexes)
             translator = Translator(batches.deployment, batches.request, skipped)
             for argv in file.commands(bar.update):
                 writes = translator.translate(argv, file.time_ms)
@@ -136,9 +149,15 @@ def import_by_scan(
         inventory.libraries = len(codes or ())
         if codes is None:
             inventory.unsupported.add("functions, because the source refuses FUNCTION DUMP")
+        inventory.add_indexes(reader.indexes(), deployment)
         if is_dry_run:
             for records in _scanned(reader, counts, inventory.unsupported):
                 inventory.add(records)
+        elif deployment.missing_types:  # finding them in time takes a pass of its own
+            preview = Inventory(request)
+            for records in _scanned(reader, counts, preview.unsupported):
+                preview.add(records)
+            preview.check(deployment)
         inventory.check(deployment)
         if not is_dry_run:
             with _importing(deployment, request, inventory) as batches:
@@ -148,6 +167,7 @@ def import_by_scan(
                     inventory.add(records)
                     write_keys(batches, records, replaces=True)
                 write_libraries(batches, codes or [])
+                write_indexes(batches, inventory.indexes)
     return inventory
 
 
@@ -183,7 +203,9 @@ def _importing(deployment: Deployment, request: Request, inventory: Inventory) -
     try:
         try:
             if batches.may_have_keys:
+                own = read_indexes(deployment.router.call)  # the user may have created them
                 batches.start_over()
+                write_indexes(batches, own or {})
             yield batches
             batches.flush()
             if evictions.has_evicted():

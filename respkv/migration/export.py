@@ -23,6 +23,8 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError, shown
+from respkv.migration.unsupported import JSON_TYPE
+from respkv.remote.indexes import creating_command
 from respkv.remote.target import Target
 
 
@@ -34,6 +36,7 @@ class Exported:
     libraries: int
     version: int
     bytes: int
+    indexes: int = 0
     warnings: list[str] = field(default_factory=list)
 
 
@@ -80,6 +83,13 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
             f"The state of IDMP or XNACK is lost in {plural(writer.reduced_streams, 'stream')}; "
             "--for redis keeps it."
         )
+    if JSON_TYPE in writer.types:
+        exported.warnings.append("The file has JSON documents, so a server needs its JSON module.")
+    exported.indexes = len(writer.indexes)
+    exported.warnings += [
+        f"Only respkv import reads the file's search index. Elsewhere, run {creating_command(*each)}"
+        for each in writer.indexes.items()
+    ]
     return exported
 
 

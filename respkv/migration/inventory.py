@@ -13,8 +13,10 @@ from respkv.keyspace.types.memory_estimate import DEADLINE_BYTES, KEY_BYTES, mem
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.deployment import Deployment, Request
+from respkv.migration.target.indexes import CREATE, can_run
 from respkv.migration.unsupported import Unsupported
-from respkv.remote.capacity import exceeded_maxmemory
+from respkv.remote.capacity import UPGRADE, exceeded_maxmemory
+from respkv.remote.indexes import Definitions, is_same_index, read_indexes
 
 SAMPLED_EVERY: Final = 31  # containers; a prime, so that a pattern in the data does not bias it
 
@@ -28,6 +30,7 @@ class Inventory:
         self.expired = 0
         self.left_out = 0  # by --db
         self.libraries = 0
+        self.indexes: Definitions = {}  # those that the target can take
         self.commands = 0  # of an AOF, after its snapshot
         self.memory_bytes = 0
         self.unsupported = Unsupported()
@@ -56,6 +59,19 @@ class Inventory:
         self.databases = Counter(databases)
         self.memory_bytes += memory
 
+    def add_indexes(self, indexes: Definitions | None, deployment: Deployment) -> None:
+        """Note the source's search indexes; None if it does not reveal them."""
+        if self._request.only_db not in (None, 0):
+            return
+        if indexes is None:
+            self.unsupported.add("search indexes, because the source refuses FT._LIST or FT.INFO")
+        own = (indexes and read_indexes(deployment.router.call)) or {}
+        for name, arguments in (indexes or {}).items():
+            if can_run([CREATE, name, *arguments], deployment, self.unsupported):
+                self.indexes[name] = arguments
+                if not is_same_index(arguments, own.get(name, arguments)):
+                    self.warnings.append(f"the search index {shown(name)} replaces the target's")
+
     def _container_bytes(self, key: bytes, value: Neutral, size: int) -> int:
         sample = self._samples.setdefault((value[0], size.bit_length()), [0, 0])
         if sample[0] < SAMPLED_EVERY or sample[0] % SAMPLED_EVERY == 0:
@@ -78,6 +94,8 @@ class Inventory:
             problems.append(str(error))
         if self.unsupported.counts and not self._request.skips_unsupported:
             problems.append(self.unsupported.refusal())
+        if missing := deployment.missing_types & {name for name, _ in self._samples}:
+            problems.append(f"the target lacks the type {min(missing)}: {UPGRADE}")
         if limit := exceeded_maxmemory(deployment.router, self.memory_bytes):
             problems.append(
                 f"the data needs about {megabytes(self.memory_bytes)} of memory, and the target's "
@@ -94,6 +112,7 @@ class Inventory:
             "expired": self.expired,
             "left_out": self.left_out,
             "libraries": self.libraries,
+            "indexes": len(self.indexes),
             "commands": self.commands,
             "memory_bytes": self.memory_bytes,
             "unsupported": dict(self.unsupported.counts),
@@ -109,6 +128,7 @@ class Inventory:
             "Memory needed": memory + ", before the commands of the AOF" * bool(self.commands),
             "Commands of the AOF": self.commands and f"{self.commands:,}",
             "Function libraries": self.libraries,
+            "Search indexes": len(self.indexes),
             "Expired keys, left out": self.expired and f"{self.expired:,}",
             "Keys of other databases, left out": self.left_out and f"{self.left_out:,}",
             "Unsupported": self.unsupported.describe(),

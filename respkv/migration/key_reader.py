@@ -10,10 +10,12 @@ from respkv.keyspace.rdb.functions import load_libraries
 from respkv.keyspace.rdb.payload import body_bytes, version_of
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.type_table.table import load_value
+from respkv.keyspace.type_table.table import load_value, payload_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.server import Server, time_ms_of
+from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
 from respkv.remote.client import Refused, RespClient
+from respkv.remote.indexes import Definitions
 from respkv.remote.slot_map import Address
 
 SCAN_KEYS: Final = 500
@@ -32,6 +34,7 @@ class KeyReader:
         self._shards = server.shards()
         self.has_absolute_deadlines = server.has_absolute_deadlines(self._shards[0].address)
         self._clients: dict[Address, RespClient] = {}
+        self.converted: set[bytes] = set()  # the keys of the last `dump` that JSON.GET has read
         self._db = 0
         self._is_empty = False
         self._masters = {
@@ -94,6 +97,7 @@ class KeyReader:
     def dump(self, keys: list[bytes]) -> dict[bytes, Dumped]:
         """Return those of the keys that exist."""
         found: dict[bytes, Dumped] = {}
+        self.converted = set()
         names = b"DUMP", b"PEXPIRETIME" if self.has_absolute_deadlines else b"PTTL"
         for address, own in self._by_master(keys).items():
             commands = [(name, key) for name in names for key in own]
@@ -102,7 +106,20 @@ class KeyReader:
             for key, payload, ms in zip(own, replies, replies[len(own) :], strict=False):
                 if payload is not None and ms != -2:
                     found[key] = payload, 0 if ms == -1 else base_ms + ms
+            self._convert_documents(address, [key for key in own if key in found], found)
         return found
+
+    def _convert_documents(
+        self, address: Address, keys: list[bytes], found: dict[bytes, Dumped]
+    ) -> None:
+        """Replace the payloads of JSON documents whose encoding respkv does not read."""
+        keys = list({key for key in keys if unsupported_kind(found[key][0]) == OTHER_JSON_ENCODING})
+        texts = self._run(address, [(b"JSON.GET", key) for key in keys]) if keys else []
+        self.converted.update(keys)
+        for key, text in zip(keys, texts, strict=True):
+            deadline_ms = found.pop(key)[1]
+            if text is not None:
+                found[key] = payload_of((JSON_TYPE, text)), deadline_ms
 
     def missing(self, keys: list[bytes]) -> list[bytes]:
         """Return those of the keys that do not exist."""
@@ -127,6 +144,10 @@ class KeyReader:
                 except (Refused, CommandError):
                     return None
         return list(dict.fromkeys(codes))
+
+    def indexes(self) -> Definitions | None:
+        """Return the search indexes, which all masters share; None if they are not revealed."""
+        return self.server.indexes(self._shards[0].address)
 
     def value_of(self, key: bytes, payload: bytes) -> Neutral:
         """Decode a payload of this server."""

@@ -13,6 +13,7 @@ from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.network.tls.client import client_context
 from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.indexes import Definitions, read_indexes
 from respkv.remote.refusals import is_login_refused, is_transient
 from respkv.remote.slot_map import Address, parse_slots
 from respkv.remote.target import Target
@@ -70,6 +71,11 @@ class Server:
     def info(self, address: Address, section: str) -> dict[str, str]:
         """Return the fields of a section of INFO."""
         return parse_info(self.call(address, "INFO", section).decode(errors="replace"))
+
+    def indexes(self, address: Address) -> Definitions | None:
+        """Return the definitions of the search indexes; None if the server does not reveal them."""
+        with self.connect(address) as client, self.explaining():
+            return read_indexes(lambda *argv: client.pipeline([argv])[0])
 
     def has_absolute_deadlines(self, address: Address) -> bool:
         """Return whether it has PEXPIRETIME, and replicates no relative TTL: since Redis 7.0."""

@@ -12,6 +12,10 @@ from respkv.migration.errors import shown
 
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
+JSON_TYPE: Final = "ReJSON-RL"
+OTHER_JSON_ENCODING: Final = "JSON documents in another encoding than version 3"
+# The types under which the search modules of Redis and Valkey store their state in a file
+SEARCH_STATES: Final = ("ft_index0", "scdtype00", "Vk-Search", "SchMgr-VS")
 
 _NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
 # What precedes each item that a module has stored
@@ -43,7 +47,13 @@ class Unsupported:
 
     def refusal(self) -> str:
         """Return the message for an import that may not skip these."""
-        return f"respkv cannot import {self.describe()}: to import the rest, add --skip-unsupported"
+        remedy = "to import the rest, add --skip-unsupported"
+        if OTHER_JSON_ENCODING in self.counts:
+            remedy = (
+                "to copy the documents, run respkv import redis://HOST:PORT --scan on a server "
+                f"that has them; {remedy}"
+            )
+        return f"respkv cannot import {self.describe()}: {remedy}"
 
 
 def unsupported_kind(payload: bytes) -> str | None:
@@ -58,7 +68,9 @@ def unsupported_kind(payload: bytes) -> str | None:
 def skip_value(reader: Reader, kind: int) -> str:
     """Step over a value of the type MODULE or ARRAY; return the name of its kind."""
     if kind == MODULE:
-        return f"keys of the module type {skip_module(reader)}"
+        name = read_module_name(reader)
+        skip_module_items(reader)
+        return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
     count = reader.count()
     if reader.length():  # whether the position for ARINSERT follows
         reader.length()
@@ -74,15 +86,15 @@ def skip_value(reader: Reader, kind: int) -> str:
     return "keys of the type array"
 
 
-def skip_module(reader: Reader) -> str:
-    """Step over a module type's ID and its items; return the name that the ID encodes."""
+def read_module_name(reader: Reader) -> str:
+    """Read a module type's ID, and return the name that it encodes."""
     number = reader.length()
-    skip_module_items(reader)
     return "".join([_NAME_CHARACTERS[number >> shift & 63] for shift in range(58, 9, -6)])
 
 
-def skip_module_items(reader: Reader) -> None:
-    """Step over the items that a module has stored."""
+def skip_module_items(reader: Reader) -> bool:
+    """Step over the items that a module has stored; return whether any is a string."""
+    has_strings = False
     while (tag := reader.length()) != _END:
         if tag in (_SIGNED, _UNSIGNED):
             reader.length()
@@ -90,5 +102,7 @@ def skip_module_items(reader: Reader) -> None:
             reader.take(4 if tag == _FLOAT else 8)
         elif tag == _STRING:
             reader.string()
+            has_strings = True
         else:
             raise BadDataFormat
+    return has_strings

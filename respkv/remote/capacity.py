@@ -1,16 +1,32 @@
-"""Checks that a target has room: it is empty, its maxmemory suffices, and it has not evicted."""
+"""Checks that a target can take the data: it is empty, has the types and room, and has not evicted."""
 
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.slots import Layout
+from respkv.keyspace.type_table.table import TYPES
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.layout import routing_keys
+from respkv.remote.refusals import is_missing_feature
 from respkv.remote.router import Router
 from respkv.remote.slot_map import Address
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
+UPGRADE: Final = "upgrade all nodes of the target, and then run respkv cluster upgrade"
+PROBED_KEY: Final = b"respkv:probe"  # only read
+
+
+def missing_types(call: Callable[..., Any]) -> set[str]:
+    """Return the data types that a server lacks. `call` runs a command on PROBED_KEY."""
+    missing = set()
+    for declared in [each for each in TYPES.values() if each.since]:
+        try:
+            call(declared.read_command[0], PROBED_KEY, *declared.read_command[1:])
+        except Refused as refusal:
+            if is_missing_feature(refusal):
+                missing.add(declared.name)
+    return missing
 
 
 def count_keys(router: Router) -> int:

@@ -6,7 +6,7 @@ script can return any code, so whoever runs a user's script must first rule that
 
 from typing import Final
 
-from respkv.errors import NO_EFFECT_PHRASES
+from respkv.errors import NO_EFFECT_PHRASES, NeedsUpgrade
 
 _NO_LEADER: Final = ("CLUSTERDOWN", "LOADING", "TRYAGAIN", "MASTERDOWN")
 _BRIEF: Final = ("MOVED", "CLUSTERDOWN", "LOADING", "TRYAGAIN")
@@ -54,6 +54,11 @@ def is_login_refused(error: Exception) -> bool:
 def is_unknown_command(error: Exception) -> bool:
     """Return whether the server lacks the command."""
     return str(error).startswith("ERR unknown command")
+
+
+def is_missing_feature(error: Exception) -> bool:
+    """Return whether the server lacks the command, or refuses it until its upgrade is complete."""
+    return is_unknown_command(error) or str(error) == NeedsUpgrade.default_text.decode()
 
 
 def is_cluster_disabled(error: Exception) -> bool:

@@ -62,6 +62,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
     add("--no-users", action="store_true", help="do not restore ACL users")
+    add("--no-indexes", action="store_true", help="do not restore search indexes")
     add("--dry-run", action="store_true", help="check everything, and show what would be restored")
     common.add_timeout_option(parser)
     return parser
@@ -113,7 +114,7 @@ def _restore(options: argparse.Namespace) -> int:
         print("\n".join(plan), file=sys.stderr if options.json else sys.stdout, flush=True)
         settings = RestoreOptions(
             options.match, options.keep_existing, options.db, options.shift_deadlines,
-            not options.no_users, options.dry_run,
+            not options.no_users, options.dry_run, not options.no_indexes,
         )  # fmt: skip
         run = Restore(history, cut, router, fence, settings)
         try:
@@ -177,6 +178,8 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
     parts = [f"{outcome.keys:,} key{'s' * (outcome.keys != 1)}"]
     if outcome.libraries:
         parts.append(f"the function libraries {', '.join(outcome.libraries)}")
+    if outcome.indexes:
+        parts.append(f"the search indexes {', '.join(outcome.indexes)}")
     if outcome.users:
         parts.append(f"the users {', '.join(outcome.users)}")
     target = f"{options.host}:{options.port}"

@@ -17,15 +17,16 @@ def compare(arguments: list[str]) -> int:
     """Return 0 if the two sides are equal, 1 if they differ, and 2 if they cannot be compared."""
     parser = argparse.ArgumentParser(
         prog="respkv compare",
-        description="Compare the keys, values, deadlines and functions of two servers or clusters: "
-        "respkv, Redis or Valkey. Exit with 0 if they are equal, 1 if they differ, 2 on an error.",
+        description="Compare the keys, values, deadlines, functions and search indexes of two "
+        "servers or clusters: respkv, Redis or Valkey. Exit with 0 if they are equal, 1 if they "
+        "differ, 2 on an error.",
         epilog=f"{URL_HELP} The passwords may also be in {SOURCE_PASSWORD} and {TARGET_PASSWORD}.",
     )
     add = parser.add_argument
     add("first", metavar="A", help="a URL, or HOST:PORT")
     add("second", metavar="B", help="another")
     add("--limit", type=int, default=100, metavar="N", help="differences to list (default: 100)")
-    add("--skip-unsupported", action="store_true", help="B may lack A's keys of module types")
+    add("--skip-unsupported", action="store_true", help="B may lack what an import skips")
     add("--json", action="store_true", help="print the result as JSON")
     options = parse_options(parser, arguments)
     first = parse_server(parser, options.first, SOURCE_PASSWORD)
@@ -43,7 +44,7 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
             count += 1
             if count <= options.limit:
                 listed.append(difference)
-        warnings = one.warnings() + other.warnings()
+        warnings = one.warnings() + other.warnings() + comparison.warnings
         for reader, db in zip((one, other), named[:1] + named[-1:], strict=False):
             if reader.databases().keys() - {db}:
                 warnings.append(

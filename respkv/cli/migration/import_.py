@@ -72,7 +72,7 @@ def _parser() -> argparse.ArgumentParser:
         help="RDB files (one for each master of a cluster), an appendonlydir, an AOF, or a URL",
     )
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
-    add("--skip-unsupported", action="store_true", help="leave out module types and their commands")
+    add("--skip-unsupported", action="store_true", help="leave out what the target cannot take")
     add("--dry-run", action="store_true", help="check everything, and show what would be imported")
     add(
         "--refuse-writes",

@@ -50,10 +50,10 @@ local function tag()
 end
 """.replace("READ_ITEMS", "\n  else".join(map(_lua_branch, _CONTAINERS.values())))
 
-# KEYS: the key. ARGV: If-Match tags, If-None-Match tags, the command, its arguments after the key.
+# KEYS: the key. ARGV: If-Match tags, If-None-Match tags, and more for the rest of the script.
 # Tags are separated by spaces; "*" matches any value, and "" means no condition.
-# Returns 1 if the key existed and 0 if not; if a precondition failed, -1 and -2 respectively.
-_WRITE: Final = (
+# If a precondition fails, this returns -1 if the key exists, and -2 if not.
+_CHECK: Final = (
     _TAG
     + """
 local there = kind ~= 'none'
@@ -66,11 +66,22 @@ if ARGV[1] ~= '' or ARGV[2] ~= '' then
     return there and -1 or -2
   end
 end
-redis.call(ARGV[3], KEYS[1], unpack(ARGV, 4))
-return there and 1 or 0
 """
 )
-
+# ARGV: also the command, and its arguments after the key. Returns 1 if the key existed, or else 0.
+_WRITE: Final = f"""{_CHECK}redis.call(ARGV[3], KEYS[1], unpack(ARGV, 4))
+return there and 1 or 0
+"""
+_DOCUMENT: Final = "ReJSON-RL"
+# ARGV: also the patch, and a TTL in milliseconds or 0. Returns the new text, or else a number.
+_MERGE_DOCUMENT: Final = f"""{_CHECK}if kind ~= '{_DOCUMENT}' then return 0 end
+if ARGV[4] ~= '0' and not redis.acl_check_cmd('PEXPIRE', KEYS[1], ARGV[4]) then
+  return redis.call('PEXPIRE', KEYS[1], ARGV[4]) -- fails before anything has changed
+end
+redis.call('JSON.MERGE', KEYS[1], '$', ARGV[3])
+if ARGV[4] ~= '0' then redis.call('PEXPIRE', KEYS[1], ARGV[4]) end
+return redis.call('JSON.GET', KEYS[1]) or 'null'
+"""
 
 _WRITE_SHA: Final = hashlib.sha1(_WRITE.encode(), usedforsecurity=False).hexdigest()
 _IF_MISSING: Final = Conditions(none_match="*")
@@ -114,8 +125,12 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
                 items = [items]
             # Otherwise the key was deleted or replaced meanwhile: only a stream can be empty.
             if checked(items) or checked(now).decode() == kind == "stream":
-                encoded = await offload(tag_and_members, kind, items)
-                return Stored(kind, encoded[:40].decode(), encoded[40:])
+                return await _container(kind, items)
+
+
+async def _container(kind: str, items: list[Any]) -> Stored:
+    encoded = await offload(tag_and_members, kind, items)
+    return Stored(kind, encoded[:40].decode(), encoded[40:])
 
 
 async def put(
@@ -159,8 +174,8 @@ async def merge(
     """Apply a merge patch (RFC 7396) to a key with compare-and-set, and return the result.
 
     Raises:
-        Problem: the key is missing or not a string, or a precondition failed; also the errors of
-            `Nodes.call`.
+        Problem: the key is missing or of another type, or a precondition failed; also the errors
+            of `Nodes.call`.
     """
     deadline = time.monotonic() + RETRY_SECONDS
     while time.monotonic() < deadline:
@@ -169,6 +184,12 @@ async def merge(
             raise missing()
         if not conditions.hold(before.tag):
             raise _precondition_failed(conditions, True)
+        if before.kind == _DOCUMENT:
+            words = key, conditions.match, conditions.none_match, patch, ttl_ms
+            text = await nodes.call("EVAL", _MERGE_DOCUMENT, 1, *words, is_own_script=True)
+            if isinstance(text, bytes):
+                return await _container(_DOCUMENT, [text])
+            continue
         if before.kind != "string":
             raise Problem(
                 409,

@@ -98,8 +98,8 @@ _TAG: Final = "Entity tag of the value, for If-Match and If-None-Match"
 async def read_key(request: Request) -> Response:
     """Return `{"value": ...}`, or the raw bytes with `Accept: application/octet-stream`.
 
-    For a hash, list, set, sorted set or stream, the response also has `"type"`. A string that is
-    not UTF-8 is returned as `{"base64": ...}`.
+    For a hash, list, set, sorted set, stream or JSON document, the response also has `"type"`. A
+    string that is not UTF-8 is returned as `{"base64": ...}`.
     """
     options_of(request)
     conditions = conditions_of(request.scope)
@@ -182,7 +182,7 @@ async def create_key(request: Request) -> Response:
 async def patch_key(request: Request) -> Response:
     """Apply a JSON merge patch (RFC 7396): null removes a member, and omitted members remain.
 
-    The time to live is preserved unless `ttl` is given.
+    The key holds a string or a JSON document. Its time to live is preserved unless `ttl` is given.
     """
     key = rest_of_path(request, "/kv/")
     ttl_ms = _ttl_ms(request)

@@ -23,6 +23,9 @@ DEADLINE_SECONDS: Final = 253
 SELECT: Final = 254
 END: Final = 255
 
+# An auxiliary field, which other servers ignore: a count, and that many arguments of FT.CREATE
+INDEX_FIELD: Final = b"respkv-index"
+
 
 def header_of(version: int) -> bytes:
     """Return the first bytes of a file."""

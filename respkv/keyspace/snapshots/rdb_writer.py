@@ -37,6 +37,8 @@ class RdbWriter:
         self.keys = 0
         self.reduced_streams = 0  # that have lost state which only Redis' newer formats hold
         self.libraries = Libraries()
+        self.indexes: dict[bytes, list[bytes]] = {}
+        self.types: set[str] = set()  # of the containers
         self._file = file
         self._dialect = dialect
         file.write(bytes(HEADER_BYTES))
@@ -47,12 +49,16 @@ class RdbWriter:
             self.libraries = keyspace.libraries
 
     def adding_keys(self, keyspace: Keyspace, now_ms: int, offset_ms: int) -> Iterator[int]:
-        """Write the keys that are alive at a log time; yield STEP_KEYS after each that many.
+        """Write the indexes, and the keys alive at a log time; yield STEP_KEYS after that many.
 
         Raises:
             NeedsDialect: there is no dialect.
         """
         write = self._file.write
+        self.indexes.update(keyspace.indexes.by_name)
+        for name, arguments in keyspace.indexes.by_name.items():
+            packed = pack_length(1 + len(arguments)) + pack_strings([name, *arguments])
+            write(b"%c%b" % (opcodes.AUXILIARY, pack_strings([opcodes.INDEX_FIELD, packed])))
         for db, database in enumerate(keyspace.databases):
             if database.size():
                 write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
@@ -68,6 +74,7 @@ class RdbWriter:
                     write(b"\0" + pack_strings([key, value]))
                 else:
                     neutral = shift_times(neutral_of(value, now_ms), offset_ms)
+                    self.types.add(neutral[0])
                     dumped = dump_value(neutral, self._version_for(key, neutral))
                     write(dumped[:1] + pack_string(key))
                     write(memoryview(dumped)[1:])

@@ -9,16 +9,20 @@ from respkv.admin.feed import FEED
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
+from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.values import MODULE
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_8, VALKEY_9, is_valkey
-from respkv.keyspace.type_table.table import dump_value, load_value
+from respkv.keyspace.type_table.table import RDB_TYPES, dump_value, load_value, value_kind
 from respkv.keyspace.types.feed import FEED_NAME
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call
 from respkv.migration.key_reader import SCAN_KEYS, Dumped
 from respkv.migration.server import Server
-from respkv.remote.capacity import EvictionWatch
+from respkv.remote.capacity import EvictionWatch, missing_types
 from respkv.remote.client import Refused
+from respkv.remote.indexes import creating_command, drop_index, put_index
 from respkv.remote.large_values import writing_commands
+from respkv.remote.refusals import is_missing_feature, is_transient
 
 LARGE_BYTES: Final = 1 << 20  # the lowest proto-max-bulk-len; a larger container goes in pieces
 _EXPORTS: Final = re.compile(rb"^id=(\d+) .* name=respkv-export:(\w+) ", re.MULTILINE)
@@ -42,6 +46,11 @@ class Destination:
             self._version = VALKEY_9 if is_valkey(version) else min(version, REDIS_8_8)
         self._evictions = EvictionWatch(lambda: {address: server.info(address, "default")})
         self._client = server.connect(address)
+        with server.explaining():
+            self.missing_types = missing_types(self._call)
+
+    def _call(self, *argv: bytes | str | int) -> Any:
+        return self._client.pipeline([argv])[0]
 
     def close(self) -> None:
         """Close the connection."""
@@ -92,6 +101,33 @@ class Destination:
                 if isinstance(reply, Exception):
                     raise MigrationError(f"{self._server.name} refuses a command ({reply})")
 
+    def check_type(self, key: bytes, name: str) -> None:
+        """Raise MigrationError if it lacks the type of a key."""
+        if name in self.missing_types:
+            raise MigrationError(
+                f"{self._server.name} lacks the type {name} of the key {shown(key)}: export to a "
+                "server with that module, or limit the feed with respkv feed on --prefix"
+            )
+
+    def write_index(self, name: bytes, arguments: list[bytes] | None) -> str:
+        """Create or replace a search index, or drop it for None; return a warning if refused."""
+        with self._server.explaining():
+            try:
+                self._call(b"SELECT", 0)
+                if arguments is None:
+                    drop_index(self._call, name)
+                else:
+                    put_index(self._call, name, arguments)
+            except Refused as refusal:
+                if is_transient(refusal):
+                    raise
+                cause = "it has no search module" if is_missing_feature(refusal) else refusal
+                call = creating_command(name, arguments) if arguments else "FT.DROPINDEX"
+                return (
+                    f"{self._server.name} refuses the search index {shown(name)} ({cause}): {call}"
+                )
+        return ""
+
     def run(self, db: int, calls: list[Call]) -> list[Any]:
         """Run calls in a database."""
         with self._server.explaining():
@@ -102,6 +138,9 @@ class Destination:
         if dumped is None:
             return [(b"UNLINK", key)]
         payload, deadline_ms = dumped
+        if payload[0] == MODULE:
+            reader = Reader(payload)
+            self.check_type(key, RDB_TYPES[value_kind(reader, reader.byte())].name)
         # Every Redis has the commands for the oldest format. respkv limits a transaction's size.
         if len(payload) > LARGE_BYTES and version_of(payload) == REDIS_7_0 and self._version:
             value = load_value(payload, body_bytes(payload), REDIS_7_0)

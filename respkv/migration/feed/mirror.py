@@ -10,6 +10,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from itertools import chain, product
 from typing import Any, Final
 
 from respkv.admin.feed import GAP, NOW, Cursor
@@ -20,6 +21,7 @@ from respkv.migration.feed.destination import Destination
 from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.server import Server
 from respkv.remote.client import Refused
+from respkv.remote.indexes import Definitions, read_indexes
 
 STATUS_SECONDS: Final = 1.0
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
@@ -37,6 +39,7 @@ class Mirror:
         self._cursor = Cursor(NOW, streams)
         self._scans = {db: self._rescan(db) for db in self._used_databases()}
         self._functions = b""
+        self._indexes: Definitions | None = {}
 
     @property
     def is_scanning(self) -> bool:
@@ -82,6 +85,33 @@ class Mirror:
             self._destination.run(0, [(b"FUNCTION", b"RESTORE", payload, b"REPLACE")])
             self._functions = payload
 
+    def copy_indexes(self, known: set[bytes]) -> list[str]:
+        """Copy the search indexes, which have no events, if they have changed; return warnings.
+
+        `known` has the names that this export has copied, which are the only ones that it drops.
+        """
+        before, current = self._indexes, read_indexes(self._source.router.call)
+        self._indexes = current
+        if current is None:
+            return ["Search indexes are not exported: the user lacks +@search."] * (
+                before is not None
+            )
+        warnings = [
+            self._destination.write_index(name, current.get(name))
+            for name in sorted({*known, *current})
+            if name not in current or current[name] != (before or {}).get(name)
+        ]
+        known.clear()
+        known.update(current)
+        return list(filter(None, warnings))
+
+    def check_types(self) -> None:
+        """Raise MigrationError if the source has a key of a type that the destination lacks."""
+        for name, db in product(self._destination.missing_types, self._scans):
+            for key in chain.from_iterable(self._scan_source(db, b"TYPE", name.encode())):
+                if key.startswith(self.prefixes or b""):
+                    self._destination.check_type(key, name)
+
     def _used_databases(self) -> list[int]:
         if self._source.is_sharded():
             return [0]
@@ -95,19 +125,22 @@ class Mirror:
         for keys in self._destination.scan(db):
             counts = self._run([(key, (b"EXISTS", key)) for key in keys], db)
             yield [key for key, count in zip(keys, counts, strict=True) if not count]
+        yield from self._scan_source(db)
+
+    def _scan_source(self, db: int, *options: bytes) -> Iterator[list[bytes]]:
         try:
             if not self._source.is_sharded():
-                yield from self._scan(b"SCAN", db)
+                yield from self._scan(b"SCAN", db, *options)
         except Refused:
             if not self._source.is_sharded():
                 raise
         if db == 0 and self._source.is_sharded():  # perhaps since the middle of that scan
-            yield from self._scan(b"CLUSTERSCAN", db)
+            yield from self._scan(b"CLUSTERSCAN", db, *options)
 
-    def _scan(self, command: bytes, db: int) -> Iterator[list[bytes]]:
+    def _scan(self, command: bytes, db: int, *options: bytes) -> Iterator[list[bytes]]:
         cursor = b""
         while cursor != b"0":  # a cursor stays valid at another leader
-            call = command, cursor or b"0", b"COUNT", SCAN_KEYS
+            call = command, cursor or b"0", b"COUNT", SCAN_KEYS, *options
             ((cursor, keys),) = self._source.run([(cursor, call)], db)
             yield keys
 
@@ -141,6 +174,7 @@ class LiveExport:
         self._source = source
         self._server = server
         self._report = report
+        self._index_names: set[bytes] = set()
         self._run = secrets.token_hex(8)
         self._reached_at = time.monotonic()  # when the destination last responded
 
@@ -159,6 +193,7 @@ class LiveExport:
                     f"{name} is not empty: add --force to overwrite its keys, and to delete those "
                     "that the source lacks"
                 )
+            Mirror(self._source, destination).check_types()
 
     def run(self, timeout: float) -> None:
         """Follow until stopped.
@@ -186,12 +221,14 @@ class LiveExport:
     def _follow(self, mirror: Mirror, destination: Destination) -> None:
         if mirror.prefixes:
             self._report("warning", "Only the keys with the feed's prefixes are exported.", {})
+        self._copy_indexes(mirror)
         status_due = 0.0
         while not self.is_stopping:
             if not mirror.step():
                 time.sleep(POLL_SECONDS)
             if time.monotonic() >= status_due:
                 mirror.copy_functions()
+                self._copy_indexes(mirror)
                 destination.check_evictions()
                 self._reached_at = time.monotonic()
                 status_due = self._reached_at + STATUS_SECONDS
@@ -200,7 +237,12 @@ class LiveExport:
                 )
         self._report("stopping", "Copying the last changes; a second signal aborts.", {})
         mirror.catch_up()
+        self._copy_indexes(mirror)
         self._report_phase("finished", "finished", mirror)
+
+    def _copy_indexes(self, mirror: Mirror) -> None:
+        for warning in mirror.copy_indexes(self._index_names):
+            self._report("warning", warning, {})
 
     def _report_phase(self, event: str, phase: str, mirror: Mirror) -> None:
         message = (

@@ -21,11 +21,14 @@ from respkv.keyspace.type_table.table import RDB_TYPES, read_value, value_kind
 from respkv.migration.errors import BadFile, shown
 from respkv.migration.unsupported import (
     ARRAY,
+    JSON_TYPE,
+    SEARCH_STATES,
     Unsupported,
-    skip_module,
+    read_module_name,
     skip_module_items,
     skip_value,
 )
+from respkv.remote.indexes import Definitions
 
 WINDOW_BYTES: Final = 1 << 20
 # A larger file's checksum is verified first, because a corrupt length could ask for all of it.
@@ -59,6 +62,8 @@ class RdbFile:
 
     def __init__(self, file: IO[bytes], name: str, unsupported: Unsupported) -> None:
         self.libraries: list[bytes] = []  # their code
+        self.indexes: Definitions = {}  # only respkv writes them in a form that is read
+        self.has_unread_indexes = False
         self.stream_db = 0  # that is selected in the replication stream after this snapshot
         self.end = 0  # the offset after the checksum
         self._file = file
@@ -173,6 +178,10 @@ class RdbFile:
             name, value = reader.strings(2)
             if name == b"repl-stream-db" and value.isdigit():
                 self.stream_db = int(value[:10])
+            elif name == opcodes.INDEX_FIELD:
+                packed = Reader(value)
+                name, *arguments = packed.strings(max(1, packed.count()))
+                self.indexes[name] = arguments
         elif opcode == opcodes.FUNCTION:
             self.libraries.append(reader.string())
         elif opcode == opcodes.END:
@@ -192,7 +201,11 @@ class RdbFile:
                 f"{self._name} has an unfinished slot migration {where}: let it end, and save again"
             )
         if opcode == opcodes.MODULE_STATE:
-            self._unsupported.add(f"the state of the module type {skip_module(reader)}")
+            name, has_strings = read_module_name(reader), skip_module_items(reader)
+            if name in SEARCH_STATES:
+                self.has_unread_indexes |= has_strings  # an index has at least a name
+            elif name != JSON_TYPE:
+                self._unsupported.add(f"the state of the module type {name}")
             return
         for _ in range(reader.count()):
             reader.take(4)  # the class of the metadata

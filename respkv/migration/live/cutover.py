@@ -85,7 +85,7 @@ class Cutover:
                 drained = time.monotonic()
                 outcome.compared_keys = self._compare(outcome.warnings)
                 outcome.compare_seconds = time.monotonic() - drained
-            elif written := self._deployment.client_writes() or self._changed_functions():
+            elif written := self._deployment.client_writes() or self._changed_definitions():
                 raise MigrationError(
                     f"{written}: omit --no-compare, to see whether the sides differ"
                 )
@@ -120,10 +120,14 @@ class Cutover:
         with closing(KeyReader(self._server)) as source, closing(KeyReader(Server(node))) as target:
             yield source, target
 
-    def _changed_functions(self) -> str:
-        """The target cannot distinguish a client's FUNCTION commands from those of the import."""
+    def _changed_definitions(self) -> str:
+        """The target cannot distinguish a client's FUNCTION and FT commands from the import's."""
         with self._readers() as (source, target):
             ours, theirs = source.libraries(), target.libraries()
+            if self._request.only_db in (None, 0):
+                comparison = Comparison(source, target, self._request.skips_unsupported)
+                if different := next(comparison.index_differences(), None):
+                    return different.describe("the source", "the target")
         if ours is None or theirs is None or set(ours) == set(theirs):
             return ""
         return "the target's functions are not those of the source"
@@ -234,6 +238,7 @@ class Cutover:
                 f"the two sides differ: {listed}. If a client has written to the target, empty it "
                 "with FLUSHALL, and import again"
             )
+        warnings += comparison.warnings
         if comparison.skipped:
             warnings.append(
                 f"keys of unsupported types that the target lacks: {comparison.skipped:,}"

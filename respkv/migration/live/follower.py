@@ -26,7 +26,7 @@ from respkv.migration.target.deployment import (
     is_position_error,
 )
 from respkv.migration.target.translation import Translator
-from respkv.migration.target.writes import write_command, write_keys, write_libraries
+from respkv.migration.target.writes import write_command, write_indexes, write_keys, write_libraries
 from respkv.migration.unsupported import Unsupported
 from respkv.remote.client import Refused
 
@@ -183,7 +183,7 @@ class Follower:
             raise ServerUnavailable("the import is stopping")  # in time to withdraw
         self.phase_bytes += size
 
-    def _receive_snapshot(self, link: Link, file: IO[bytes]) -> None:
+    def _receive_snapshot(self, link: Link, file: IO[bytes]) -> Inventory:
         self._begin(RECEIVING)
         self._oldest_ms, self.snapshot_bytes = link.now_ms(), 0
         link.receive_snapshot(file, self._progressed)
@@ -194,14 +194,18 @@ class Follower:
         rdb = RdbFile(file, f"the snapshot of {self._name}", inventory.unsupported)
         inventory.add(rdb.records(self._progressed))
         inventory.libraries = len(rdb.libraries)
+        # These are newer than the snapshot. The stream repeats the changes between, to the same end.
+        inventory.add_indexes(self._server.indexes(self._shard.address), self._deployment)
         message = f"the snapshot of {self._name} holds:\n{inventory.describe()}"
+        message += "".join([f"\nWarning: {each}." for each in inventory.warnings])
         self._event("snapshot", message, **inventory.fields())
         inventory.check(self._deployment)
+        return inventory
 
     def _load_snapshot(self, link: Link) -> None:
         batches = self._batches
         with tempfile.TemporaryFile(dir=scratch_directory()) as file:
-            self._receive_snapshot(link, file)
+            inventory = self._receive_snapshot(link, file)
             self._begin(LOADING)
             if batches.may_have_keys:
                 batches.start_over()
@@ -211,6 +215,7 @@ class Follower:
             rdb = RdbFile(file, f"the snapshot of {self._name}", Unsupported())
             write_keys(batches, rdb.records(self._progressed))
         write_libraries(batches, rdb.libraries)
+        write_indexes(batches, inventory.indexes)
         batches.stream_db = rdb.stream_db
 
     def _apply_stream(self, link: Link) -> None:

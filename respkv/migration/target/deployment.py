@@ -3,12 +3,13 @@
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from respkv.keyspace.positions.imports import REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS
 from respkv.migration.errors import ImportEnded, MigrationError, shown
-from respkv.remote.capacity import count_keys
+from respkv.remote.capacity import PROBED_KEY, count_keys, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of, is_unknown_command
@@ -89,6 +90,8 @@ class Deployment:
             if code_of(refusal) != "ERR":
                 raise
             self.has_fencing = False
+        probe = partial(self.router.call, key=PROBED_KEY)
+        self.missing_types = set() if self.has_fencing else missing_types(probe)
         if refuses_writes and not self.has_fencing:
             raise MigrationError(
                 "--refuse-writes needs respkv 0.4.0 on all nodes of the target: complete its "

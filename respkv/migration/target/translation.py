@@ -9,7 +9,9 @@ from respkv.errors import CommandError
 from respkv.keyspace.slots import slot_of
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.target.deployment import Deployment, Request
+from respkv.migration.target.indexes import can_run, index_command
 from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.remote.capacity import UPGRADE
 from respkv.wire.run import Argv
 
 # The target's database, a key of the command or b"", and the command with its name in upper case
@@ -91,6 +93,11 @@ class Translator:
                 "the source replicates a script instead of its effects, as Redis before 5.0 does: "
                 "import an RDB file, or upgrade the source"
             )
+        if b"FT." in name and (call := index_command(argv)):
+            if self.db:
+                self._unsupported.add("search indexes outside database 0", call[1])
+                return []
+            return [(0, b"", call)] if can_run(call, self._deployment, self._unsupported) else []
         try:
             command = resolve(argv)
         except CommandError:
@@ -98,6 +105,8 @@ class Translator:
         if command is None or not (is_importable(command) or name in GEO_STORES):
             self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
             return []
+        if command.group == "json" and self._deployment.missing_types:
+            raise MigrationError(f"the target lacks the source's command {_shown(argv)}: {UPGRADE}")
         if name in _RESTORES and (kind := unsupported_kind(argv[3])):
             self._unsupported.add(kind, argv[1])
             return [(db, argv[1], [b"DEL", argv[1]])]
@@ -116,6 +125,11 @@ def _split(argv: Argv) -> list[Argv]:
     name = argv[0]
     if name in (b"DEL", b"UNLINK"):
         return [[name, key] for key in argv[1:]]
+    if name == b"JSON.MSET":
+        by_key: dict[bytes, Argv] = {}
+        for at in range(1, len(argv), 3):
+            by_key.setdefault(argv[at], [name]).extend(argv[at : at + 3])
+        return list(by_key.values())
     pairs, options = argv[1:], []
     if name == b"MSETEX":
         end = 2 + 2 * int(argv[1])

@@ -12,14 +12,16 @@ from respkv.keyspace.type_table.table import dump_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
+from respkv.migration.target.indexes import CREATE, DROP
 from respkv.migration.target.translation import GEO_STORES, Translator, Write
 from respkv.remote.client import Refused, pack_command
+from respkv.remote.indexes import Definitions, drop_index, put_index
 from respkv.remote.large_values import temporary_key, writing_commands
 from respkv.wire.run import Argv
 
 SMALL_BYTES: Final = PIECE_BYTES // EXPANSION_MAX  # encoded; such a value fits into one command
 TRANSACTION_BYTES_MAX: Final = 16 << 20  # a longer transaction is divided among several batches
-_OUTSIDE_BATCHES: Final = GEO_STORES | {b"FUNCTION", b"FLUSHDB"}
+_OUTSIDE_BATCHES: Final = GEO_STORES | {b"FUNCTION", b"FLUSHDB", CREATE, DROP}
 _STORE_OPTIONS: Final = (b"STORE", b"STOREDIST")
 
 
@@ -68,6 +70,12 @@ def write_libraries(batches: Batches, codes: list[bytes]) -> None:
         _run_function(batches, [b"FUNCTION", b"LOAD", b"REPLACE", code])
 
 
+def write_indexes(batches: Batches, indexes: Definitions) -> None:
+    """Create or replace search indexes; no batch may be in flight."""
+    for name, arguments in indexes.items():
+        _change_index(batches, [CREATE, name, *arguments])
+
+
 def write_command(batches: Batches, translator: Translator, writes: list[Write], end: int) -> None:
     """Queue the writes of the command that ends at the offset `end`, or at NO_OFFSET in a file."""
     is_outside = bool(writes) and writes[0][2][0] in _OUTSIDE_BATCHES
@@ -79,12 +87,26 @@ def write_command(batches: Batches, translator: Translator, writes: list[Write],
             batches.add(db, key, pack_command(tuple(argv)))
         elif argv[0] == b"FUNCTION":
             _run_function(batches, argv)
+        elif argv[0] in (CREATE, DROP):
+            _change_index(batches, argv)
         elif argv[0] == b"FLUSHDB":
             batches.clear(db)
         elif batches.is_due(key):
             _store_geo_search(batches, db, key, argv)
     if batches.size >= (TRANSACTION_BYTES_MAX if translator.is_in_transaction else ROUND_BYTES):
         batches.send()
+
+
+def _change_index(batches: Batches, argv: Argv) -> None:
+    batches.check_open()  # no position fences this command
+    try:
+        if argv[0] == CREATE:
+            put_index(batches.deployment.router.call, argv[1], argv[2:])
+        else:
+            drop_index(batches.deployment.router.call, *argv[1:])
+    except Refused as refusal:
+        refusal.add_note(f"The command was {argv[0].decode()} {shown(argv[1])}.")
+        raise
 
 
 def _run_function(batches: Batches, argv: Argv) -> None:

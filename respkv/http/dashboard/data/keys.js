@@ -5,7 +5,7 @@
 
 import { asArgument, asText, inPath, post, request } from "../lib/api.js";
 import { draw, h } from "../lib/dom.js";
-import { addressOf, bytes, count, duration, plural, visible } from "../lib/format.js";
+import { addressOf, bytes, count, duration, plural, typeName, visible } from "../lib/format.js";
 import { live } from "../lib/live.js";
 import { button, column, empty, table } from "../lib/parts.js";
 
@@ -199,7 +199,7 @@ function keyRow(key) {
     note
       ? h("td", { colspan: 3 }, note)
       : [
-          h("td", null, h("span", { class: "kind" }, details.type)),
+          h("td", null, h("span", { class: "kind" }, typeName(details.type))),
           h("td", { class: "number" }, timeToLive(details)),
           h("td", { class: "number" }, details.memory_bytes === null ? "?" : bytes(details.memory_bytes)),
         ],

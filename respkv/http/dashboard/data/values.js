@@ -5,14 +5,16 @@
 
 import { command, pairs } from "../lib/api.js";
 import { ask, h, toast } from "../lib/dom.js";
-import { bytes, duration, escape, plural, unescape, visible } from "../lib/format.js";
+import { bytes, duration, escape, indentJson, plural, typeName, unescape, visible } from "../lib/format.js";
 import { consumerGroups } from "./streams.js";
 
 const PAGE = 100; // members per request
-const TEXT_BYTES_MAX = 256 * 1024; // longer strings are read-only
+const TEXT_BYTES_MAX = 256 * 1024; // longer strings and documents are read-only
 
 const SAVE_STRING = `if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2], 'KEEPTTL') return 1`;
+const SAVE_DOCUMENT = `if redis.call('JSON.GET', KEYS[1]) ~= ARGV[1] then return 0 end
+return redis.pcall('JSON.SET', KEYS[1], '$', ARGV[2])`;
 const SAVE_FIELD = `if redis.call('HGET', KEYS[1], ARGV[1]) ~= ARGV[2] then return 0 end
 local deadline = redis.pcall('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[1])[1] or -1
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[3])
@@ -91,6 +93,20 @@ const KINDS = {
   },
 };
 
+// The types that are edited as one text. `size` is in bytes; `create` returns null if the key exists.
+const TEXTS = {
+  string: {
+    size: (key) => command("STRLEN", key),
+    editor: text,
+    create: (key, typed) => command("SET", key, unescape(typed), "NX"),
+  },
+  json: {
+    size: (key) => command("JSON.DEBUG", "MEMORY", key),
+    editor: jsonDocument,
+    create: async (key, typed) => ((await command("EXISTS", key)) ? null : command("JSON.SET", key, "$", typed, "NX")),
+  },
+};
+
 function scanned([cursor, flat], rows) {
   return [rows(flat), String(cursor) === "0" ? null : cursor];
 }
@@ -117,7 +133,7 @@ export async function showValue(pane, key, { onChange, onGone }) {
   pane.dataset.key = key;
   const isShown = () => pane.dataset.key === key && pane.isConnected;
   try {
-    const kind = await command("TYPE", key);
+    const kind = typeName(await command("TYPE", key));
     if (!isShown()) return;
     if (kind === "none") {
       fill(pane, heading(key), h("p", { class: "hint" }, "This key does not exist."));
@@ -126,12 +142,12 @@ export async function showValue(pane, key, { onChange, onGone }) {
     const [ttl, memory, size] = await Promise.all([
       command("PTTL", key),
       command("MEMORY", "USAGE", key).catch(() => null), // the user may lack this permission alone
-      kind === "string" ? command("STRLEN", key) : KINDS[kind] && command(KINDS[kind].size, key),
+      TEXTS[kind]?.size(key) ?? (KINDS[kind] && command(KINDS[kind].size, key)),
     ]);
-    const body = kind === "string" ? await text(key, size, again) : await members(KINDS[kind], key, again);
+    const body = await (TEXTS[kind]?.editor(key, size, again) ?? members(KINDS[kind], key, again));
     if (kind === "stream") body.unshift(await consumerGroups(key), h("h3", null, "Entries, newest first"));
     if (!isShown()) return;
-    const content = kind === "string" ? bytes(size) : KINDS[kind] ? plural(size, KINDS[kind].member) : "unknown size";
+    const content = TEXTS[kind] ? bytes(size) : KINDS[kind] ? plural(size, KINDS[kind].member) : "unknown size";
     fill(
       pane,
       heading(
@@ -239,12 +255,25 @@ async function text(key, size, again) {
   ];
 }
 
+async function jsonDocument(key, size, again) {
+  if (size > TEXT_BYTES_MAX) {
+    return [h("p", { class: "hint" }, `This document is too large to edit here (${bytes(size)}). Use JSON.GET and JSON.SET with a path in the console.`)];
+  }
+  const value = await command("JSON.GET", key);
+  const area = h("textarea", { "aria-label": "Document", rows: 16, spellcheck: "false", autocomplete: "off" });
+  const before = (area.value = indentJson(value ?? ""));
+  const save = h("button", { type: "button", class: "main", disabled: true }, "Save");
+  area.oninput = () => (save.disabled = area.value === before);
+  save.onclick = () => change(() => command("EVAL", SAVE_DOCUMENT, 1, key, value, area.value), again);
+  return [area, h("div", { class: "row end" }, save)];
+}
+
 function indented(value) {
   if (!/^\s*[[{]/.test(value)) return null;
   try {
-    const pretty = JSON.stringify(JSON.parse(value), null, 2);
-    // Offer this only if it is lossless: JavaScript rounds large numbers.
-    return pretty.replace(/\s/g, "") === value.replace(/\s/g, "") && pretty !== value ? pretty : null;
+    JSON.parse(value);
+    const pretty = indentJson(value);
+    return pretty === value ? null : pretty;
   } catch {
     return null;
   }
@@ -318,7 +347,7 @@ function member(kind, key, row, again) {
 export function newKey(pane, onCreated) {
   delete pane.dataset.key;
   const key = h("input", { placeholder: "Key", "aria-label": "Key", required: true, autocomplete: "off", spellcheck: "false" });
-  const kind = h("select", { "aria-label": "Type" }, ["string", ...Object.keys(KINDS)].map((name) => h("option", null, name)));
+  const kind = h("select", { "aria-label": "Type" }, Object.keys({ ...TEXTS, ...KINDS }).map((name) => h("option", null, name)));
   const first = h("div", { class: "add" });
   const showInputs = () => {
     const names = KINDS[kind.value]?.inputs ?? ["Value"];
@@ -329,14 +358,12 @@ export function newKey(pane, onCreated) {
   const make = async (event) => {
     event.preventDefault();
     const name = unescape(key.value);
-    const values = [...first.children].map((input) => unescape(input.value));
+    const typed = [...first.children].map((input) => input.value);
+    const create = TEXTS[kind.value]?.create;
     try {
-      const exists =
-        kind.value === "string"
-          ? (await command("SET", name, values[0], "NX")) === null
-          : (await command("EXISTS", name)) > 0;
+      const exists = create ? (await create(name, typed[0])) === null : (await command("EXISTS", name)) > 0;
       if (exists) return toast("This key already exists", "bad");
-      if (kind.value !== "string") await KINDS[kind.value].add(name, ...values);
+      if (!create) await KINDS[kind.value].add(name, ...typed.map(unescape));
       return onCreated(name);
     } catch (error) {
       return toast(error.message, "bad");

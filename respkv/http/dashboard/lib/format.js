@@ -98,3 +98,19 @@ export function named(nodes) {
       colour: (index % 8) + 1,
     }));
 }
+
+/** Return the name to show for a reply of TYPE. */
+export const typeName = (type) => (type === "ReJSON-RL" ? "json" : type);
+
+/** Indent valid JSON. Its numbers and strings are copied, because JavaScript rounds large numbers. */
+export function indentJson(text) {
+  let depth = 0;
+  const newLine = () => `\n${"  ".repeat(Math.min(depth, 32))}`;
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\[\]|\{\}|[[\]{},:]|\s+/gs, (token) => {
+    if (token === "[" || token === "{") depth++;
+    if (token === "]" || token === "}") depth--;
+    if (["[", "{", ","].includes(token)) return token + newLine();
+    if (["]", "}"].includes(token)) return newLine() + token;
+    return token === ":" ? ": " : token.trim();
+  });
+}
