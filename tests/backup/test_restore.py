@@ -44,6 +44,33 @@ def test_data_functions_and_users_pass_through_all_modes(
         assert other.state() == expected
 
 
+def test_documents_and_indexes_return_from_before_their_deletion(source, cluster, target, url):
+    index = b"idx ON JSON PREFIX 1 d: SCHEMA $.t AS t TAG".split()
+    source.run([b"FT.CREATE", *index], 'JSON.SET d:1 $ {"t":"a"}', "SET other 1")
+    source.run("FT.DROPINDEX idx DD")
+    create(url, source)
+    assert logged_writes(url, "--command", "FT.CREATE")[0]["index"] == "idx"
+    (drop,) = logged_writes(url, "--command", "FT.DROPINDEX")
+    moment = url, "--before", drop["id"]
+
+    assert "--no-indexes" in refused_restore(cluster, *moment)
+    restore_into(cluster, *moment, "--no-indexes")
+    assert cluster.run("JSON.GET d:1") == [b'{"t":"a"}']
+
+    target.run("FT.CREATE idx SCHEMA n NUMERIC")
+    assert "a different index" in refused_restore(target, *moment)
+    assert "'$.t' AS t TAG" in restore_into(target, *moment, "--match", "d:*")["warnings"][-1]
+    target.clear()
+    for _ in ("without the index", "with it"):
+        assert restore_into(target, *moment)["indexes"] == ["idx"]
+        assert target.call("RESPKV.INDEXES") == [index]
+        target.run("DEL d:1 other")
+
+    assert restore_into(source, *moment, "--match", "other")["indexes"] == []
+    assert restore_into(source, *moment, "--match", "d:*")["indexes"] == ["idx"]
+    assert source.run("FT.SEARCH idx @t:{a} NOCONTENT") == [[1, b"d:1"]]
+
+
 def test_a_restored_request_does_not_run_again(cluster, url, tmp_path):
     requests = [("RESPKV.ONCE", f"c{at}", at, "INCR", "n") for at in ("1", str(1000 * now_ms()))]
     with ServerProcess(tmp_path / "source") as server:

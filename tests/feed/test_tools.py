@@ -190,6 +190,19 @@ def test_export_keeps_another_server_equal(redis_programs, tmp_path, data, kind)
         assert_equal(data, copy.data, kind)
 
 
+@pytest.mark.parametrize("data", ["standalone"], indirect=True)
+def test_export_copies_documents_and_indexes_if_the_server_has_them(redis_programs, tmp_path, data):
+    data.run("JSON.SET d $ [1]", "SET k v", "FT.CREATE old SCHEMA t TAG")
+    feed(data, "on")
+    with Source(REDIS_7, tmp_path / "redis") as redis:
+        assert "lacks the type ReJSON-RL" in failure(data, "export", "--follow", redis.url)
+        assert not redis.data.all_keys()
+    with ServerProcess(tmp_path / "copy") as copy:
+        with following(data, f"127.0.0.1:{copy.port}"):
+            data.run("JSON.ARRAPPEND d $ 2", "FT.DROPINDEX old", "FT.CREATE new SCHEMA n NUMERIC")
+        succeed("compare", f"127.0.0.1:{data.port}", f"127.0.0.1:{copy.port}")
+
+
 def test_event_source_can_reconnect_during_an_outage(tmp_path):
     with ServerProcess(tmp_path) as node, HttpServer(node.port) as server, server.client() as http:
         node.kill()

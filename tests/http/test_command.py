@@ -131,3 +131,18 @@ def test_the_nodes_password_is_required(tmp_path, server):
         finally:
             client.execute_command("AUTH", "secret")
             client.config_set("requirepass", "")
+
+
+def test_a_document_is_read_patched_and_deleted_as_a_key(http):
+    value = {"id": 2**63 - 1, "text": "1", "old": [1.5]}
+    http.post("/command", json=["JSON.SET", "d", "$", json.dumps(value)]).raise_for_status()
+    before = http.get("/kv/d")
+    assert before.json() == {"type": "ReJSON-RL", "value": value}
+    patch = {"json": {"value": {"old": None}}, "headers": {"If-Match": before.headers["ETag"]}}
+    after = http.patch("/kv/d?ttl=100", **patch)
+    assert after.json() == {"type": "ReJSON-RL", "value": {"id": 2**63 - 1, "text": "1"}}
+    assert http.patch("/kv/d", **patch).status_code == 412
+    calls = [["JSON.GET", "d", "$.text"], ["PERSIST", "d"], ["FT._LIST"]]
+    replies = http.post("/upstash/pipeline", json=calls).json()
+    assert [each["result"] for each in replies] == ['["1"]', 1, []]
+    assert http.delete("/kv/d", headers={"If-Match": after.headers["ETag"]}).status_code == 204

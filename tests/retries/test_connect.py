@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 import redis
 from redis.cache import CacheConfig
+from redis.commands.search.field import TagField
 
 import respkv
 import respkv.node.commands
@@ -82,6 +83,28 @@ def test_commands_scripts_and_pipelines_count_once(lossy: Setup) -> None:
     assert "WRONGTYPE" in str(error)
     proxy.lose(b"DEL")
     assert wait(client.delete("n", "z", "s")) == 3
+
+
+def test_json_and_search_commands_count_once(lossy: Setup, service: Any) -> None:
+    client, wait, proxy = lossy
+    is_cluster, is_async = isinstance(service, respkv.Cluster), hasattr(client, "aclose")
+    proxy.lose(b"JSON.SET")
+    assert wait(client.json().set("d", "$", [], nx=True))
+    pipelines = [(plain := client.pipeline(), plain.json())] if not is_cluster else []
+    if not is_async or (redis.VERSION >= (8, 2) and not is_cluster):  # others lack this pipeline
+        pipelines.append((own := client.json().pipeline(), own))
+    for length, (pipeline, commands) in enumerate(pipelines, 1):
+        commands.arrappend("d", "$", "x")
+        proxy.lose(b"JSON.ARRAPPEND")
+        assert wait(pipeline.execute()) == [[length]]
+    if not is_cluster:
+        proxy.lose(b"FT.CREATE")
+        assert wait(client.ft("i").create_index([TagField("t")])) == "OK"
+        pipeline = client.ft("i").pipeline(transaction=False).hincrby("h", "t")
+        proxy.lose(b"HINCRBY")
+        assert wait(pipeline.execute()) == [1]
+        proxy.lose(b"FT.DROPINDEX")
+        assert wait(client.ft("i").dropindex(delete_documents=True)) == "OK"
 
 
 @pytest.mark.recent_redis_py

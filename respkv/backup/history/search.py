@@ -7,7 +7,7 @@ from typing import Final
 
 from respkv.backup.history.flushes import each_flush_once
 from respkv.backup.history.source import History, PartitionHistory
-from respkv.backup.history.writes import FLUSHES, IMPORT, POPULATE, Write, writes_in
+from respkv.backup.history.writes import DROP_INDEX, FLUSHES, IMPORT, POPULATE, Write, writes_in
 from respkv.commands.common.glob import Matcher
 
 _CHANGE_ANY_KEY: Final = (*FLUSHES, b"SWAPDB", IMPORT, POPULATE)
@@ -39,7 +39,7 @@ def find_writes(histories: Iterable[History], query: Query) -> Iterator[Write]:
         found = [
             _writes_of(each, query, seen.get(each.number, (0, 0))) for each in history.partitions
         ]
-        yield from each_flush_once(heapq.merge(*found))
+        yield from _each_drop_once(each_flush_once(heapq.merge(*found)))
         for partition in history.partitions:
             last = partition.log_range.last
             seen[partition.number] = last.time_ms, last.entry
@@ -52,3 +52,15 @@ def _writes_of(partition: PartitionHistory, query: Query, seen: tuple[int, int])
             return
         if (entry.time_ms, entry.index) > seen and time_ms >= (query.since_ms or 0):
             yield from filter(query.accepts, writes_in(partition, entry))
+
+
+def _each_drop_once(writes: Iterable[Write]) -> Iterator[Write]:
+    """Omit the end of an FT.DROPINDEX DD: before that, the documents are gone already."""
+    dropping: set[bytes] = set()
+    for write in writes:
+        if write.name == DROP_INDEX and write.argv[2:]:
+            dropping.add(write.argv[1])
+        elif write.name == DROP_INDEX and write.argv[1] in dropping:
+            dropping.remove(write.argv[1])
+            continue
+        yield write

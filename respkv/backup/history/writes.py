@@ -17,6 +17,7 @@ from respkv.commands.table import (
 )
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
+from respkv.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.positions.requests import unwrapped
@@ -34,6 +35,9 @@ _SHOWN_AS: Final = {
 }
 IMPORT: Final = b"RESPKV.IMPORT"
 POPULATE: Final = b"RESPKV.POPULATE"
+DROP_INDEX: Final = b"FT.DROPINDEX"
+_SET_INDEXES: Final = b"RESPKV.SETINDEXES"
+_DROPPING: Final = b"RESPKV.DROPPING"
 _RESTORE: Final = b"RESPKV.RESTORE"
 _LOGGED_SCRIPT: Final = b"RESPKV.EVAL"  # older semantics log a script instead of its effects
 _BATCH_AT: Final = 6  # the first argument of APPLY that holds commands
@@ -82,6 +86,10 @@ class Write(NamedTuple):
     name: bytes  # in upper case
     argv: Argv
     subcommand: bytes = b""
+
+    def index_name(self) -> bytes | None:
+        """Return the name of the search index that the command creates or drops."""
+        return self.argv[1] if self.name.startswith(b"FT.") else None
 
     def named_keys(self) -> list[bytes]:
         """Return the keys that the command names."""
@@ -142,6 +150,9 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                     yield Write(
                         time_ms, write_id, 0, b"", name, [name], _SUBCOMMANDS[name][argv[2]]
                     )
+            elif name in (_SET_INDEXES, _DROPPING):
+                call = _index_call(argv)
+                yield Write(time_ms, write_id, 0, user, call[0], call)
             elif name == b"RESPKV.EVICT":
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
             elif name in (POPULATE, _LOGGED_SCRIPT):
@@ -150,6 +161,17 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                 yield from _writes_of_tool(Write(time_ms, write_id, db, user, name, argv))
             else:
                 yield from _if_write(Write(time_ms, write_id, db, user, name, argv))
+
+
+def _index_call(argv: Argv) -> Argv:
+    """Return the client's command for a logged change of an index, without the schema."""
+    if argv[0] == _DROPPING:
+        return [DROP_INDEX, argv[1], b"DD"]
+    if argv[2] == DROP:
+        return [DROP_INDEX, argv[3]]
+    created = IndexDefinitions()
+    created.change(1, PUT, argv[3:])
+    return [b"FT.CREATE", *created.by_name]
 
 
 def _if_write(call: Write) -> Iterator[Write]:

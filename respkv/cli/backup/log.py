@@ -99,6 +99,7 @@ def _show_reach(ranges: list[tuple[int, int]], warnings: list[str]) -> None:
 
 
 def _fields(write: Write) -> dict[str, Any]:
+    index = write.index_name()
     return {
         "id": str(write.id),
         "time": format_time(write.time_ms),
@@ -107,11 +108,12 @@ def _fields(write: Write) -> dict[str, Any]:
         "command": write.name.decode(errors="backslashreplace"),
         "subcommand": write.subcommand.decode(errors="backslashreplace") or None,
         "keys": [key.decode(errors="backslashreplace") for key in write.named_keys()],
+        **({} if index is None else {"index": index.decode(errors="backslashreplace")}),
     }
 
 
 def _line(write: Write) -> str:
-    keys = write.named_keys()
+    keys = write.named_keys() if write.index_name() is None else write.argv[1:]
     words = [
         _quoted(word)
         for word in (write.name, *filter(None, [write.subcommand]), *keys[:KEYS_SHOWN])

@@ -1,5 +1,6 @@
 """The dashboard of a standalone server with a password, through nginx."""
 
+import json
 import re
 
 import pytest
@@ -115,6 +116,23 @@ def test_keys_are_grouped_filtered_edited_and_deleted_after_a_warning(page, clie
     page.keyboard.press("Enter")
     wait_until(lambda: client.hget("user:1:profile", "name") == b"Ada")
     assert client.httl("user:1:profile", "name")[0] > 0
+
+
+def test_a_document_is_created_and_edited_without_changing_its_other_values(page, client):
+    value = {"id": 2**63 - 1, "text": HTML + '\\n, "{": é\n', "list": [[], "old"]}
+    open_page(page, "Data")
+    page.get_by_role("button", name="New").click()
+    page.get_by_role("textbox", name="Key", exact=True).fill("doc")
+    page.get_by_label("Type", exact=True).select_option("json")
+    page.get_by_role("textbox", name="Value").fill(json.dumps(value))
+    page.get_by_role("button", name="Create").click()
+    area = page.get_by_label("Document")
+    expect(area).to_have_value(json.dumps(value, indent=2, ensure_ascii=False))
+    client.expire("doc", 1000)
+    area.fill(area.input_value().replace("old", "new"))
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_role("button", name="Persist")).to_be_visible()
+    assert json.loads(client.execute_command("JSON.GET", "doc")) == value | {"list": [[], "new"]}
 
 
 def test_the_pages_agree_and_stop_claiming_health_without_updates(page, client, front):
