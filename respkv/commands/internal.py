@@ -124,6 +124,12 @@ def libraries(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
+@command(name="RESPKV.DROPPING", arity=2, flags=WRITE | INTERNAL, group="internal")
+def dropping(keyspace: Keyspace, argv: Argv) -> str:
+    """Mark where FT.DROPINDEX DD begins to delete, so that a restore can stop before it."""
+    return OK
+
+
 @command(name="RESPKV.SETINDEXES", arity=4, flags=WRITE | INTERNAL, group="internal")
 def set_indexes(keyspace: Keyspace, argv: Argv) -> str:
     """Apply a change to the definitions of search indexes, like RESPKV.LIBRARIES."""

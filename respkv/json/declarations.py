@@ -1,7 +1,8 @@
 """Declares JSON commands, so that a write is logged with plain or resolved paths only."""
 
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import Any, Final
 
 from respkv.commands.common.effects import run_logged
 from respkv.commands.table import HOST_DEPENDENT, READONLY, TABLE, WRITE, Argv, Handler, command
@@ -10,6 +11,7 @@ from respkv.json.editing import Editor, find_document
 from respkv.json.paths import LEGACY_ROOT, Path, compile_paths, is_plain, logged_path
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.document import Document
 from respkv.semantics import JSON_SEMANTICS
 from respkv.wire.reply import Reply
 
@@ -33,6 +35,7 @@ def write_command(
                 group="json", keys=keys, access="RW access update",
                 since=JSON_SEMANTICS)(write.run)  # fmt: skip
         TABLE[b"JSON." + name.encode()].is_deterministic = write.has_plain_paths
+        JSON_WRITES[b"JSON." + name.encode()] = write
         return handler
 
     return declare
@@ -52,16 +55,23 @@ class _Write:
     def run(self, keyspace: Keyspace, argv: Argv) -> Reply:
         if keyspace.context.applying:
             return self._handler(keyspace, argv)
+        return run_logged(keyspace, self.resolved(argv, partial(find_document, keyspace)))
+
+    def resolved(self, argv: Argv, find: Callable[[bytes], Document | None]) -> Argv:
+        """Return the call as it is logged, with each query replaced by its matches."""
         logged = argv.copy()
         queries = [at for at in self._positions(argv) if not is_plain(argv[at])]
         budget = Budget(len(queries))
         for at, path in zip(queries, compile_paths([argv[at] for at in queries]), strict=True):
-            document = find_document(keyspace, argv[at - 1])
+            document = find(argv[at - 1])
             logged[at] = path.resolved(None if document is None else document.holder()[0], budget)
-        return run_logged(keyspace, logged)
+        return logged
 
     def _positions(self, argv: Argv) -> Any:
         return range(2, len(argv) - self._trailing, self._step or len(argv))
+
+
+JSON_WRITES: Final[dict[bytes, _Write]] = {}  # by name
 
 
 def written_path(argv: Argv) -> Path:

@@ -14,7 +14,7 @@ from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyReader
-from respkv.migration.unsupported import unsupported_kind
+from respkv.migration.unsupported import refused_kind, unsupported_kind
 from respkv.remote.indexes import is_same_index
 
 TTL_TOLERANCE_MS: Final = 1_000  # for a server that reports only TTLs
@@ -119,6 +119,12 @@ class Comparison:
             if one != other and (kind := self._kind_of_difference(key, one, other, now_ms)):
                 yield Difference(kind, db, key, (one[1] if one else 0, other[1] if other else 0))
 
+    def _is_unsupported(self, key: bytes, payload: bytes) -> bool:
+        reader = self._readers[0]
+        return key in reader.converted or bool(
+            unsupported_kind(payload) or refused_kind(reader.value_of(key, payload))
+        )
+
     def _kind_of_difference(
         self, key: bytes, one: Dumped | None, other: Dumped | None, now_ms: int
     ) -> str | None:
@@ -128,9 +134,7 @@ class Comparison:
             if first is None:
                 return None if second is None else ONLY_IN_SECOND
             if second is None:
-                is_skipped = self._skips_unsupported and (
-                    key in self._readers[0].converted or (one and unsupported_kind(one[0]))
-                )
+                is_skipped = self._skips_unsupported and one and self._is_unsupported(key, one[0])
                 self.skipped += bool(is_skipped)
                 return None if is_skipped else ONLY_IN_FIRST
             if first != second:

@@ -18,7 +18,7 @@ from respkv.migration.target.batches import Batches
 from respkv.migration.target.deployment import NO_OFFSET, Deployment, Request, is_position_error
 from respkv.migration.target.translation import Translator
 from respkv.migration.target.writes import write_command, write_indexes, write_keys, write_libraries
-from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.migration.unsupported import Unsupported, refused_kind, unsupported_kind
 from respkv.remote.capacity import EVICTED, EvictionWatch, count_keys, node_infos
 from respkv.remote.client import Refused
 from respkv.remote.indexes import Definitions, read_indexes
@@ -180,10 +180,11 @@ def _scanned(
             for keys in reader.scan():
                 records = []
                 for key, (payload, deadline_ms) in reader.dump(keys).items():
-                    if kind := unsupported_kind(payload):
+                    if (kind := unsupported_kind(payload)) or (
+                        kind := refused_kind(value := reader.value_of(key, payload))
+                    ):
                         unsupported.add(kind, key)
                     else:
-                        value = reader.value_of(key, payload)
                         records.append((db, key, value, deadline_ms, len(payload)))
                 yield records
                 bar.update(len(keys))

@@ -4,15 +4,16 @@ from collections import Counter
 from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
-from respkv.errors import BadDataFormat
+from respkv.errors import BadDataFormat, CommandError
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.values import MODULE
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.type_table.table import RDB_TYPES, value_kind
+from respkv.keyspace.types.document import Document, canonical
 from respkv.migration.errors import shown
 
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
-JSON_TYPE: Final = "ReJSON-RL"
+JSON_TYPE: Final = Document.type_name
 OTHER_JSON_ENCODING: Final = "JSON documents in another encoding than version 3"
 # The types under which the search modules of Redis and Valkey store their state in a file
 SEARCH_STATES: Final = ("ft_index0", "scdtype00", "Vk-Search", "SchMgr-VS")
@@ -63,6 +64,16 @@ def unsupported_kind(payload: bytes) -> str | None:
     reader = Reader(payload)
     kind = value_kind(reader, reader.byte())
     return None if kind in RDB_TYPES else skip_value(reader, kind)
+
+
+def refused_kind(value: Neutral) -> str | None:
+    """Return the kind of a value that is beyond the limits of its type, and otherwise None."""
+    try:
+        if value[0] == JSON_TYPE:
+            canonical(value[1])
+    except CommandError as error:
+        return f"JSON documents [{error.text.decode().removeprefix('ERR ')}]"
+    return None
 
 
 def skip_value(reader: Reader, kind: int) -> str:

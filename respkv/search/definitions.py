@@ -31,7 +31,8 @@ from respkv.wire.reply import OK, Reply, SetReply
 INDEXES_MAX: Final = 1_000
 NAME_BYTES_MAX: Final = 1_024
 DROP_STEP_KEYS: Final = 1_000  # that FT.DROPINDEX DD examines for one log entry
-DROP_AT_ONCE_KEYS: Final = 50_000  # likewise in a transaction or a script
+FROM_THE_END: Final = 1 << 62  # the cursor of its first step
+DROP_AT_ONCE_KEYS: Final = 50_000  # that it examines in a transaction or a script
 
 IN_CLUSTER_MODE: Final = b"ERR respkv does not support search in cluster mode; use replicated mode or a standalone server"
 OTHER_DATABASE: Final = b"ERR indexes cover only database 0; send SELECT 0 first"
@@ -67,6 +68,7 @@ def drop_index(keyspace: Keyspace, argv: Argv) -> Reply:
         schema = checked_schema(keyspace, argv, selector.READ | selector.WRITE)
         if keyspace.size() > DROP_AT_ONCE_KEYS:
             raise CommandError(NOT_AT_ONCE)
+        run_logged(keyspace, [b"RESPKV.DROPPING", argv[1]])
         _delete_documents(keyspace, schema, 0, keyspace.size())
     elif argv[2:] in ([], [b""]):  # older versions of redis-py send the empty argument
         checked_schema(keyspace, argv, selector.READ)
@@ -87,6 +89,8 @@ def drop_step(keyspace: Keyspace, argv: Argv) -> Reply:
         return revived(result.reply)
     call = [b"FT.DROPINDEX", argv[1], b"DD"]
     schema = checked_schema(keyspace, call, selector.READ | selector.WRITE)
+    if int(argv[2]) == FROM_THE_END:
+        run_logged(keyspace, [b"RESPKV.DROPPING", argv[1]])
     end = min(int(argv[2]), keyspace.size())
     start = max(0, end - DROP_STEP_KEYS)
     _delete_documents(keyspace, schema, start, end)

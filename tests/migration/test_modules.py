@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from respkv.keyspace.rdb.primitives import pack_string
 from respkv.remote.index_info import definition_from_info
 from respkv.remote.indexes import is_same_index
 from tests.backup.tools import fail, run, succeed
@@ -30,6 +31,13 @@ def test_a_file_is_imported_with_a_warning_about_its_indexes(target, tmp_path, h
     warnings = succeed("import", file, "--port", target.port)["warnings"]
     assert ("FT.CREATE" in str(warnings)) == has_index
     assert_has_document(target)
+
+
+def test_a_document_beyond_the_limits_is_found_before_any_write(target, tmp_path):
+    deep = pack_string(b"[" * 200 + b"]" * 200)
+    (file := tmp_path / "dump.rdb").write_bytes(snapshot().replace(pack_string(DOCUMENT), deep))
+    assert "128 levels" in fail("import", file, "--port", target.port, "--dry-run")
+    assert succeed("import", file, "--port", target.port, "--skip-unsupported")["keys"] == 0
 
 
 def test_a_newer_encoding_is_copied_by_scan(target):

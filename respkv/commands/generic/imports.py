@@ -27,7 +27,13 @@ from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
-from respkv.semantics import FENCING_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS
+from respkv.keyspace.types.document import Document
+from respkv.semantics import (
+    FENCING_SEMANTICS,
+    JSON_SEMANTICS,
+    NEWER_COMMANDS_SEMANTICS,
+    SPLIT_SEMANTICS,
+)
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import parse_batch
 from respkv.wire.run import Run
@@ -56,6 +62,13 @@ def written(keyspace: Keyspace, argv: Argv) -> Reply:
 def partitions(keyspace: Keyspace, argv: Argv) -> Reply:
     """PARTITIONS key: return their number just after this one's last split, or 0."""
     return keyspace.split.partitions
+
+
+@_subcommand("DOCUMENT", 3, READONLY, JSON_SEMANTICS)
+def document(keyspace: Keyspace, argv: Argv) -> Reply:
+    """DOCUMENT key: return its JSON text as a batch would see it, which ignores the deadline."""
+    value = keyspace.database.get(argv[2]) if keyspace.imports.is_open() else None
+    return value.dump() if isinstance(value, Document) else None
 
 
 @_subcommand("OPEN", 7, WRITE | FREES, FENCING_SEMANTICS)
@@ -192,6 +205,8 @@ def forget(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def is_importable(found: Command) -> bool:
     """Return whether APPLY runs this command: a write that every replica can run for itself."""
+    if found.is_deterministic is not None:
+        return True  # its handler refuses the calls that cannot be logged as they are
     return found.flags & (WRITE | CONNECTION | INTERNAL | SPECULATIVE) == WRITE
 
 

@@ -19,6 +19,7 @@ from respkv.http.preconditions import ALWAYS, Conditions
 from respkv.http.problems import Problem, is_denial, unavailable
 from respkv.keyspace.type_table.base import DataType
 from respkv.keyspace.type_table.table import TYPES
+from respkv.keyspace.types.document import Document
 
 DENIED_SECONDS: Final = 60.0  # for which `_write` avoids its script after the ACL has denied it
 
@@ -72,7 +73,7 @@ end
 _WRITE: Final = f"""{_CHECK}redis.call(ARGV[3], KEYS[1], unpack(ARGV, 4))
 return there and 1 or 0
 """
-_DOCUMENT: Final = "ReJSON-RL"
+_DOCUMENT: Final = Document.type_name
 # ARGV: also the patch, and a TTL in milliseconds or 0. Returns the new text, or else a number.
 _MERGE_DOCUMENT: Final = f"""{_CHECK}if kind ~= '{_DOCUMENT}' then return 0 end
 if ARGV[4] ~= '0' and not redis.acl_check_cmd('PEXPIRE', KEYS[1], ARGV[4]) then

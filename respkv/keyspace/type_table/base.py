@@ -81,7 +81,7 @@ class DataType:
         return content
 
     def as_json(self, items: list[Any], text: Text) -> Any:
-        """Convert the RESP2 reply of `read_command` to JSON types."""
+        """Convert the RESP2 reply of `read_command` to JSON types, or to the bytes of JSON text."""
         return [text(item) for item in items]
 
 

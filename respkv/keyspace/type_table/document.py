@@ -1,13 +1,14 @@
 """The JSON type. Its content is JSON text, which another server may have formatted differently."""
 
+import json
 from base64 import urlsafe_b64decode
-from typing import Final
+from typing import Any, Final
 
 from respkv.errors import BadDataFormat, CommandError
 from respkv.keyspace.rdb.memory_estimate import estimate_memory
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
 from respkv.keyspace.rdb.values import MODULE, STRING
-from respkv.keyspace.type_table.base import DataType
+from respkv.keyspace.type_table.base import DataType, Text
 from respkv.keyspace.types.document import DOCUMENT_BYTES, Document, canonical, load
 from respkv.semantics import JSON_SEMANTICS
 
@@ -49,3 +50,25 @@ class DocumentType(DataType):
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         reader.length()
         return DOCUMENT_BYTES + estimate_memory(reader, STRING)
+
+    def comparable(self, content: bytes, now_ms: int, /) -> Any:
+        """Servers differ in how they print numbers and escapes, and in the order of members."""
+        try:
+            return json.dumps(
+                json.loads(content, parse_float=_number, parse_int=_integer), sort_keys=True
+            )
+        except (ValueError, RecursionError):
+            return content
+
+    def as_json(self, items: list[Any], text: Text) -> Any:
+        return items[0]
+
+
+def _number(text: str) -> float | int:
+    number = float(text)
+    return int(number) if number.is_integer() else number
+
+
+def _integer(text: str) -> float | int:
+    """Redis stores an integer as a float if it needs more than 64 bits."""
+    return int(text) if -(2**63) <= int(text) < 2**64 else _number(text)

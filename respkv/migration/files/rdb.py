@@ -25,6 +25,7 @@ from respkv.migration.unsupported import (
     SEARCH_STATES,
     Unsupported,
     read_module_name,
+    refused_kind,
     skip_module_items,
     skip_value,
 )
@@ -151,7 +152,10 @@ class RdbFile:
             if LIST <= kind <= ZSET_2 and reader.data[reader.at : reader.at + 1] == b"\0":
                 reader.at += 1  # bugs of old servers left empty containers, which Redis skips too
                 return None
-            return read_value(reader, kind, self.version)
+            value = read_value(reader, kind, self.version)
+            if refused := refused_kind(value):
+                self._unsupported.add(refused, key)
+            return None if refused else value
         if is_valid and kind in (MODULE, ARRAY):
             self._unsupported.add(skip_value(reader, kind), key)
             return None

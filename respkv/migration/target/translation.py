@@ -2,7 +2,8 @@
 
 from typing import Final, TypeAlias
 
-import respkv.commands  # noqa: F401 - fills the command table
+import respkv.commands
+import respkv.json.commands  # noqa: F401 - both fill the command table
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError

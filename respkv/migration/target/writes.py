@@ -3,15 +3,19 @@
 from collections.abc import Iterable
 from typing import Final
 
+from respkv.errors import CommandError
+from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8
 from respkv.keyspace.type_table.base import PIECE_BYTES
 from respkv.keyspace.type_table.table import dump_value
+from respkv.keyspace.types.document import Document
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
+from respkv.migration.target.deployment import COMMAND
 from respkv.migration.target.indexes import CREATE, DROP
 from respkv.migration.target.translation import GEO_STORES, Translator, Write
 from respkv.remote.client import Refused, pack_command
@@ -78,7 +82,11 @@ def write_indexes(batches: Batches, indexes: Definitions) -> None:
 
 def write_command(batches: Batches, translator: Translator, writes: list[Write], end: int) -> None:
     """Queue the writes of the command that ends at the offset `end`, or at NO_OFFSET in a file."""
-    is_outside = bool(writes) and writes[0][2][0] in _OUTSIDE_BATCHES
+    name = writes[0][2][0] if writes else b""
+    is_outside = name in _OUTSIDE_BATCHES or (
+        name in JSON_WRITES
+        and not all([JSON_WRITES[name].has_plain_paths(each[2]) for each in writes])
+    )
     if is_outside:
         batches.flush()  # so that a restart repeats no earlier command, and at most this one
     batches.offset, batches.stream_db = end, translator.db
@@ -92,7 +100,7 @@ def write_command(batches: Batches, translator: Translator, writes: list[Write],
         elif argv[0] == b"FLUSHDB":
             batches.clear(db)
         elif batches.is_due(key):
-            _store_geo_search(batches, db, key, argv)
+            (_resolve_paths if name in JSON_WRITES else _store_geo_search)(batches, db, key, argv)
     if batches.size >= (TRANSACTION_BYTES_MAX if translator.is_in_transaction else ROUND_BYTES):
         batches.send()
 
@@ -122,6 +130,26 @@ def _run_function(batches: Batches, argv: Argv) -> None:
                 f"the target refuses the function library {library} ({refusal}): change or delete "
                 "it at the source"
             ) from None
+
+
+def _resolve_paths(batches: Batches, db: int, key: bytes, argv: Argv) -> None:
+    """Queue a JSON write with its queries replaced by their matches, as a leader would log it."""
+    router = batches.deployment.router
+
+    def find(name: bytes) -> Document | None:
+        text = router.call(COMMAND, b"DOCUMENT", name, key=name)
+        return None if text is None else Document(text)
+
+    router.select(db)
+    try:
+        batches.add(db, key, pack_command(tuple(JSON_WRITES[argv[0]].resolved(argv, find))))
+    except CommandError as error:
+        raise MigrationError(
+            f"respkv refuses the path of the source's {argv[0].decode()} {shown(key)} "
+            f"({error.text.decode(errors='replace')}): empty the target with FLUSHALL, and import "
+            "an RDB file or with --scan"
+        ) from None
+    router.select(0)
 
 
 def _store_geo_search(batches: Batches, db: int, key: bytes, argv: Argv) -> None:

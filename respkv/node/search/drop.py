@@ -11,12 +11,11 @@ from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
 from respkv.replica.replica import Replica
-from respkv.search.definitions import DROP_STEP_KEYS
+from respkv.search.definitions import DROP_STEP_KEYS, FROM_THE_END
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
 
-FROM_THE_END: Final = 1 << 62
 INTERRUPTED: Final = b"ERR the command has stopped, and may have deleted some of the documents: "
 
 
