@@ -6,7 +6,7 @@ Definitions are stored as those arguments, so whatever a release accepts must st
 from dataclasses import dataclass, field
 from typing import Final
 
-from respkv.json.paths import compile_path
+from respkv.json.paths import compile_paths
 from respkv.search.arguments import (
     Arguments,
     invalid,
@@ -92,8 +92,11 @@ def parse_schema(items: list[bytes]) -> Schema:
             raise invalid(f"an index may have at most {FIELDS_MAX} fields")
     if not schema.fields:
         raise invalid("FT.CREATE needs SCHEMA and at least one field")
-    if not schema.is_json:
-        schema.hash_fields = tuple({each.identifier: None for each in schema.fields.values()})
+    identifiers = list({each.identifier: None for each in schema.fields.values()})
+    if schema.is_json:
+        compile_paths(identifiers)
+    else:
+        schema.hash_fields = tuple(identifiers)
     return schema
 
 
@@ -140,8 +143,6 @@ def _parse_field(arguments: Arguments, is_json: bool) -> Field:
     name = arguments.take("AS") if arguments.accept(b"AS") else identifier
     kind = _choice(arguments, f"the type of field {quoted(name)}", tuple(_FLAGS))
     parsed = Field(identifier, name, kind, separator=b"" if is_json else b",")
-    if is_json:
-        compile_path(identifier)
     if kind == "VECTOR":
         _parse_vector(arguments, parsed)
     while True:

@@ -22,9 +22,9 @@ SCHEMA = (
 vector = struct.Struct("<2f").pack
 NAMES = ("title", "body", "color", "price", "place", "v")
 ROWS = {
-    "a": ("Red running shoes", "notes.mira", "Red, sky-blue", 10, "13.4,52.5", vector(0, 0)),
-    "b": ("Shoes for the red run", "running", "red", 20, "179.99,0", vector(1, 0)),
-    "c": ("ÉTÉ e\\-mail", "red", "", -5, None, vector(0, 2)),
+    "a": ("Red running shoes", "notes.mira", "Red, sky-blue", "10", "13.4,52.5", vector(0, 0)),
+    "b": ("Shoes for the red run", "running", "red", "20", "179.99,0", vector(1, 0)),
+    "c": ("ÉTÉ e\\-mail", "red", "", "-5", None, vector(0, 2)),
     "d": ("hat", "", None, None, None, None),
 }
 # The query, its options, and the keys that it finds.
@@ -107,7 +107,7 @@ def cases(table: str) -> list[list[str]]:
 
 @pytest.fixture
 def shop(server: ServerProcess) -> Iterator[Client]:
-    with Client(server) as client:
+    with Client(server.port) as client:
         client.call("FT.CREATE", "shop", "SCHEMA", *SCHEMA.split())
         for key, row in ROWS.items():
             pairs = [pair for pair in zip(NAMES, row, strict=True) if pair[1] is not None]
@@ -117,7 +117,9 @@ def shop(server: ServerProcess) -> Iterator[Client]:
 
 
 def search(client: Client, query: str, options: str = "", index: str = "shop") -> Any:
-    return client.call("FT.SEARCH", index, query, *options.split(), "PARAMS", 2, "v", vector(0, 0))
+    return client.call(
+        "FT.SEARCH", index, query, *options.split(), "PARAMS", "2", "v", vector(0, 0)
+    )
 
 
 def test_queries_find_their_documents(shop: Client) -> None:
@@ -167,7 +169,7 @@ def test_scores_are_bm25(shop: Client) -> None:
 def test_replies_have_the_shape_of_their_protocol(shop: Client) -> None:
     request = "*=>[KNN 3 @v $v]", "LIMIT 2 1 RETURN 5 __v_score absent price AS p"
     assert search(shop, *request) == [3, b"c", [b"__v_score", b"4", b"p", b"-5"]]
-    shop.call("HELLO", 3)
+    shop.call("HELLO", "3")
     result = {b"id": b"c", b"extra_attributes": {b"__v_score": b"4", b"p": b"-5"}, b"values": []}
     assert search(shop, *request) == {
         b"attributes": [],
@@ -179,10 +181,10 @@ def test_replies_have_the_shape_of_their_protocol(shop: Client) -> None:
 
 
 def test_a_large_page_arrives_whole(shop: Client) -> None:
-    shop.pipeline(*(["HSET", f"k{number}", "price", number] for number in range(100, 1300)))
+    shop.pipeline(*(["HSET", f"k{number}", "price", str(number)] for number in range(100, 1300)))
     request = "@price>=100", "LIMIT 0 1000000 SORTBY price"
     assert search(shop, *request)[2::2] == [[b"price", b"%d" % n] for n in range(100, 1300)]
-    shop.call("HELLO", 3)
+    shop.call("HELLO", "3")
     found = [result[b"id"] for result in search(shop, *request)[b"results"]]
     assert found == [b"k%d" % number for number in range(100, 1300)]
 
@@ -202,7 +204,7 @@ def test_json_paths_may_select_several_values(shop: Client) -> None:
 
 
 def test_a_document_that_cannot_be_indexed_is_counted_until_it_is_fixed(shop: Client) -> None:
-    shop.call("HELLO", 3)
+    shop.call("HELLO", "3")
     for field, value in [("price", "x"), ("place", "1"), ("v", "abc"), ("v", vector(nan, 0))]:
         shop.call("HSET", "d", field, value)
         assert search(shop, "hat")[b"total_results"] == 0

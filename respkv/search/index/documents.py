@@ -6,6 +6,7 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.errors import CommandError
+from respkv.json.budget import Budget
 from respkv.keyspace.types.document import parse_json
 from respkv.search.arguments import quoted
 from respkv.search.index.fields.base import FieldIndex, NotIndexable
@@ -114,13 +115,17 @@ class Documents:
                 index.missing.add(document)
 
     def _parse(self, content: Any) -> list[tuple[FieldIndex[Any], bool, Any]]:
-        parsed = []
+        parsed, budget = [], Budget()
         for name, index in self.fields.items():
             try:
-                values = index.values(content)
+                values = index.values(content, budget)
                 parsed.append((index, not values, index.parse(values)))
             except (NotIndexable, OverflowError, CommandError) as error:
-                reason = quoted(error.text) if isinstance(error, CommandError) else error
+                reason = (
+                    error.text.decode(errors="replace")
+                    if isinstance(error, CommandError)
+                    else error
+                )
                 raise NotIndexable(f"{index.field.kind} field {quoted(name)}: {reason}") from None
         return parsed
 

@@ -81,6 +81,7 @@ class Condition:
         return self.context.contains(self.matches(), ids)
 
     def filter(self, ids: Array) -> Array:
+        self.context.work_left -= 6 * len(ids)
         return ids.compress(self.test(ids))
 
     def scores(self, ids: Array) -> Array:
@@ -105,7 +106,7 @@ class Among(Condition):
         self.context, self._members, self.size = context, members, len(members)
 
     def matches(self) -> Array:
-        self.context.charge(3 * self.size)
+        self.context.charge(5 * self.size)
         return to_array(self._members)
 
     def test(self, ids: Array) -> Array:

@@ -4,7 +4,9 @@ from functools import partial
 from math import inf
 from typing import Any, Final
 
-from respkv.json.paths import Path, compile_path
+from respkv.errors import CommandError
+from respkv.json.budget import Budget
+from respkv.json.paths import Path, compile_paths
 from respkv.keyspace.types.document import parse_json, print_json
 from respkv.search.index.documents import Source
 from respkv.search.query.request import Request
@@ -27,64 +29,81 @@ def format_number(number: float) -> bytes:
 class Results:
     """One page. `scores`, `sources` and each list of `distances` are in the order of the keys."""
 
-    def __init__(self, schema: Schema, request: Request, total: int, keys: list[bytes]) -> None:
+    def __init__(
+        self,
+        schema: Schema,
+        request: Request,
+        total: int,
+        keys: list[bytes],
+        distances: dict[bytes, list[float]],
+    ) -> None:
         self._schema, self._request, self._total, self._keys = schema, request, total, keys
         self.scores: list[float] | None = None
-        self.distances: dict[bytes, list[float]] = {}
+        self.distances = distances
         self.sources: list[Source] = []
         self.source_bytes = 0
+        self._selected: Fields = {}  # identifiers or distances, by their name in the reply
+        self._paths: dict[bytes, Path] = {}  # by identifier
+        if request.has_content and (request.returned or request.sort_by or distances):
+            self._select()
+
+    def _select(self) -> None:
+        schema, returned, sort_by = self._schema, self._request.returned, self._request.sort_by
+        if returned is None:
+            returned = {name: name for name in self.distances}
+            if sort_by is not None and schema.is_json:
+                returned[sort_by] = sort_by
+        paths = []
+        for label, name in returned.items():
+            field = schema.fields.get(name) or schema.fields.get(name.removeprefix(b"@"))
+            identifier = self._selected[label] = field.identifier if field else name
+            if schema.is_json and identifier != b"$" and (field or name.startswith(b"$")):
+                paths.append(identifier)
+        if paths:
+            self._paths = dict(zip(paths, compile_paths(paths), strict=True))
 
     def needs_sources(self) -> bool:
         returned = self._request.returned
         return returned is None or any(name not in self.distances for name in returned.values())
 
-    def reply(self) -> Reply:
-        selected = self._selected() if self._request.has_content else []
-        if len(self._keys) > _STEPPED_RESULTS or self.source_bytes > _STEPPED_BYTES:
-            return SteppedReply(self._in_steps(selected), [self.sources])
-        if not self._request.has_content:
-            return self._finish(None)
-        if self._request.returned is None and not selected:
-            return self._finish(list(map(self._whole, self.sources)))
-        return self._finish([self._fields(at, selected) for at in range(len(self._keys))])
+    def parses_sources(self) -> bool:
+        return bool(self._paths)
 
-    def _in_steps(self, selected: list[tuple[bytes, bytes, Path | None]]) -> Steps[Reply]:
+    def reply(self) -> Reply:
+        if len(self._keys) > _STEPPED_RESULTS or self.source_bytes > _STEPPED_BYTES:
+            return SteppedReply(self._in_steps(), [self.sources])
         if not self._request.has_content:
             return self._finish(None)
-        contents = []
+        if not self._selected:
+            return self._finish(list(map(self._whole, self.sources)))
+        budget = Budget()
+        return self._finish([self._fields(at, budget) for at in range(len(self._keys))])
+
+    def _in_steps(self) -> Steps[Reply]:
+        if not self._request.has_content:
+            return self._finish(None)
+        contents, budget = [], Budget()
         for at in range(len(self._keys)):
-            contents.append(self._fields(at, selected))
+            try:
+                contents.append(self._fields(at, budget))
+            except CommandError as error:
+                return CommandError(error.text)
             yield 0
         return self._finish(contents)
 
     def _finish(self, contents: list[Fields] | None) -> Reply:
         return PerProtocol(partial(_shape, self._total, self._keys, self.scores, contents))
 
-    def _selected(self) -> list[tuple[bytes, bytes, Path | None]]:
-        """Return the fields to look up: the name in the reply, the identifier, and its path."""
-        schema, returned, sort_by = self._schema, self._request.returned, self._request.sort_by
-        if returned is None:
-            returned = {name: name for name in self.distances}
-            if sort_by is not None and schema.is_json:
-                returned[sort_by] = sort_by
-        selected = []
-        for label, name in returned.items():
-            field = schema.fields.get(name) or schema.fields.get(name.removeprefix(b"@"))
-            identifier = field.identifier if field else name
-            is_path = schema.is_json and (field or name.startswith(b"$"))
-            selected.append((label, identifier, compile_path(identifier) if is_path else None))
-        return selected
-
     def _whole(self, source: Source) -> Fields:
         if not isinstance(source, bytes):
             return source
         return {b"$": source if self._request.dialect < 3 else b"[%b]" % source}
 
-    def _fields(self, at: int, selected: list[tuple[bytes, bytes, Path | None]]) -> Fields:
+    def _fields(self, at: int, budget: Budget) -> Fields:
         source = self.sources[at] if self.sources else {}
         fields: Fields = {}
         content = None
-        for label, identifier, path in selected:
+        for label, identifier in self._selected.items():
             if identifier in self.distances:
                 if (distance := self.distances[identifier][at]) != inf:
                     fields[label] = format_number(distance)
@@ -93,13 +112,16 @@ class Results:
                     fields[label] = source[identifier]
             elif identifier == b"$":
                 fields[label] = self._whole(source)[b"$"]
-            elif path:
+            elif path := self._paths.get(identifier):
                 content = parse_json(source) if content is None else content
-                values = path.values(content)
+                values = path.values(content, budget)
                 if values and self._request.dialect >= 3:
                     fields[label] = print_json(values)
                 elif values and values[0] is not None:
                     fields[label] = _format_value(values[0])
+            # RETURN may name a large value many times.
+            if work := (len(label) + len(fields.get(label, b"")) >> 9) + (len(identifier) >> 5):
+                budget.charge(work)
         if self._request.returned is None:
             return fields | self._whole(source) | fields  # these come first, and take precedence
         return fields

@@ -45,14 +45,15 @@ class Search:
             raise invalid(f"a reply may have at most {PAGE_MAX} results; {_PAGE_ADVICE}")
         page = self._page(request.offset, request.offset + request.count)
         keys = self._documents.keys.strings.take(page)
-        results = Results(self._documents.schema, request, total, keys)
+        distances = {}
+        for name in self._plan.distances if request.has_content else ():
+            self._context.charge(500 * len(page) * len(request.returned or [name]), _PAGE_ADVICE)
+            distances[name] = self._distance(name)(np.array(page, np.uint32)).tolist()
+        results = Results(self._documents.schema, request, total, keys, distances)
         if request.has_scores:
             results.scores = self._final_scores(page)
-        if request.has_content:
-            for name in self._plan.distances:
-                results.distances[name] = self._distance(name)(np.array(page, np.uint32)).tolist()
-            if results.needs_sources():
-                self._load_sources(keys, results)
+        if request.has_content and results.needs_sources():
+            self._load_sources(keys, results)
         return results.reply()
 
     def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
@@ -123,12 +124,14 @@ class Search:
         return content_of(source)
 
     def _load_sources(self, keys: list[bytes], results: Results) -> None:
-        fields = len(self._request.returned or ())
-        self._context.charge((_LOAD_WORK + 300 * fields) * len(keys), _PAGE_ADVICE)
-        size, size_max = 0, self._context.work_left
+        context, request = self._context, self._request
+        field_work, byte_work = (1500, 4) if results.parses_sources() else (300, 1)
+        fields = len(request.returned or ())
+        context.charge((_LOAD_WORK + field_work * fields) * len(keys), _PAGE_ADVICE)
+        size, size_max = 0, context.work_left / byte_work
         for source in map(self._load, keys):
             results.sources.append(source)
             size += size_of(source)
             if size > size_max:
-                self._context.charge(size, _PAGE_ADVICE)
+                context.charge(size * byte_work, _PAGE_ADVICE)
         results.source_bytes = size

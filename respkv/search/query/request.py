@@ -10,6 +10,7 @@ from respkv.search.schema import FIELDS_MAX, Schema, parse_language
 
 ARGUMENTS_MAX: Final = 32_768
 RETURN_MAX: Final = 1024
+RETURN_BYTES_MAX: Final = 1 << 17
 _SCORERS: Final = ("BM25STD", "BM25STD.NORM", "BM25STD.TANH", "BM25")
 _UNSUPPORTED: Final = frozenset(
     "HIGHLIGHT SUMMARIZE EXPANDER EXPLAINSCORE PAYLOAD WITHPAYLOADS WITHSORTKEYS FORMAT".split()
@@ -115,8 +116,11 @@ class Request:
         while arguments.remaining:
             name = arguments.take("RETURN")
             returned.setdefault(arguments.take("AS") if arguments.accept(b"AS") else name, name)
-        if len(returned) > RETURN_MAX:
-            raise invalid(f"RETURN may name at most {RETURN_MAX} fields")
+        size = sum(map(len, [*returned, *returned.values()]))
+        if len(returned) > RETURN_MAX or size > RETURN_BYTES_MAX:
+            raise invalid(
+                f"RETURN may name {RETURN_MAX} fields in {RETURN_BYTES_MAX} bytes at most"
+            )
         if not returned:
             self.has_content = False
 

@@ -6,6 +6,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from pyroaring import BitMap
 
+from respkv.json.budget import Budget
 from respkv.json.paths import compile_path
 from respkv.search.arguments import invalid, quoted
 from respkv.search.index.matching import Context
@@ -34,15 +35,15 @@ class FieldIndex(ABC, Generic[Parsed]):
         self._memory = memory
         self._path = compile_path(field.identifier) if schema.is_json else None
 
-    def values(self, content: Any) -> list[Any]:
+    def values(self, content: Any, budget: Budget) -> list[Any]:
         """Return the field's values in a hash or in parsed JSON, without nulls."""
         if self._path is None:
             value = content.get(self.field.identifier)
             return [] if value is None else [value]
         values: list[Any] = []
-        for found in self._path.values(content):
+        for found in self._path.values(content, budget):
             values += found if self._is_several(found) else [found]
-        check_count(len(values))
+            check_count(len(values))
         return [value for value in values if value is not None]
 
     def _is_several(self, found: Any) -> bool:

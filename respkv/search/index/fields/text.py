@@ -8,6 +8,7 @@ from typing import Any, Final
 import numpy as np
 from Stemmer import Stemmer
 
+from respkv.json.budget import Budget
 from respkv.search.index.fields.base import FieldIndex, Loader, as_strings, check_count
 from respkv.search.index.fields.terms import SortValues
 from respkv.search.index.matching import Context
@@ -151,10 +152,12 @@ class TextIndex(FieldIndex[Parsed]):
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         if "SORTABLE" in self.field.flags:
             return self._sort_values.criteria()
+        budget = Budget()
 
         def by_whole_text(ids: Array) -> Array:
             context.charge(12_000 * len(ids), "define the field of SORTBY as SORTABLE")
-            texts = [self._sort_value(as_strings(self.values(load(each)))) for each in ids.tolist()]
+            found = (self.values(load(document), budget) for document in ids.tolist())
+            texts = [self._sort_value(as_strings(values)) for values in found]
             ranks = {text: rank for rank, text in enumerate(sorted(texts))}
             return np.array([ranks[text] for text in texts])
 
