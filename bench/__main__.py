@@ -42,6 +42,7 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.search import search, search_vectors
 from bench.small_values import small_values
 from bench.storage.all_data import all_data
 from bench.storage.one_node import cold_data, many_keys, overwrites
@@ -65,6 +66,8 @@ SCENARIOS = {
     **DATA_TYPES,
     "small-values": small_values,
     "field-expiry": field_expiry,
+    "search": search,
+    "search-vectors": search_vectors,
     "retries": retries,
     "feed": feed,
     "cliffs": cliffs,

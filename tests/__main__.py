@@ -47,6 +47,7 @@ GROUPS = {
         "fuzz-commands": "tests.fuzz.commands_search",
         "fuzz-scripts": "tests.fuzz.scripts_search",
         "fuzz-json": "tests.fuzz.json_decoders",
+        "fuzz-search": "tests.fuzz.search_queries",
         "fuzz-config": "tests.fuzz.config_search",
         "fuzz-parser": "tests.wire.fuzz",
         "fuzz-import": "tests.migration.fuzz",

@@ -187,6 +187,7 @@ def test_a_large_page_arrives_whole(shop: Client) -> None:
     shop.call("HELLO", "3")
     found = [result[b"id"] for result in search(shop, *request)[b"results"]]
     assert found == [b"k%d" % number for number in range(100, 1300)]
+    assert search(shop, "hat")[b"total_results"] == 1
 
 
 def test_json_paths_may_select_several_values(shop: Client) -> None:

@@ -18,7 +18,6 @@ Fields = dict[bytes, bytes]
 
 _STEPPED_RESULTS: Final = 1000  # a larger page is formatted incrementally
 _STEPPED_BYTES: Final = 2 << 20
-_REPLY_NAMES: Final = [b"attributes", b"format", b"results", b"total_results", b"warning"]
 
 
 def format_number(number: float) -> bytes:
@@ -154,4 +153,5 @@ def _shape(
         return flat
     names = [*columns, b"values"]
     results = [MapReply(names, [*row, ()]) for row in zip(*columns.values(), strict=True)]
-    return MapReply(_REPLY_NAMES, [[], b"STRING", results, total, []])
+    parts = [b"attributes", b"format", b"results", b"total_results", b"warning"]
+    return MapReply(parts, [[], b"STRING", results, total, []])  # streaming empties these lists

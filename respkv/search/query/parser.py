@@ -27,8 +27,8 @@ QUERY_BYTES_MAX: Final = 1 << 19  # with the parameters that it uses, except vec
 TERMS_MAX: Final = 16_384
 DEPTH_MAX: Final = 64
 
-_QUOTED: Final = rb""""(?:[^"\\]++|\\[\s\S])*+"|'(?:[^'\\]++|\\[\s\S])*+'"""
-_GLOB: Final = rb"\*?%b(?:\*%b)*+\*?" % (WORD, WORD)
+_QUOTED: Final = rb""""(?:[^"\\]++|\\[\s\S])*"|'(?:[^'\\]++|\\[\s\S])*'"""
+_GLOB: Final = rb"\*?%b(?:\*%b)*\*?" % (WORD, WORD)
 _PUNCTUATION: Final = rb"!#&+,./;<>?^`"  # separates words, and has no other meaning
 _IGNORED: Final = re.compile(rb"[\x00-\x20\x7f%b]*" % _PUNCTUATION)
 _IGNORED_BYTES: Final = frozenset(
@@ -36,25 +36,25 @@ _IGNORED_BYTES: Final = frozenset(
 )
 _STRING: Final = re.compile(rb"(w(?='))?(%b)" % _QUOTED)
 _ONE_WORD: Final = re.compile(_GLOB)
-_JOINED_WORDS: Final = re.compile(rb"%b(?:[-'%b]++%b)*+'?" % (_GLOB, _PUNCTUATION, _GLOB))
+_JOINED_WORDS: Final = re.compile(rb"%b(?:[-'%b]++%b)*'?" % (_GLOB, _PUNCTUATION, _GLOB))
 _PLAIN_WORD: Final = re.compile(rb"(?!ismissing\s*\(|w')%b" % WORD)
 _PARAMETER: Final = re.compile(rb"(\*?)\$(\w+)(\*?)")
 _FUZZY: Final = re.compile(rb"(%%{1,3})(\$?%b)\1" % WORD)
-_FIELD: Final = re.compile(rb"@(%b)((?:\|@?%b)*+)\s*+(:|[=!<>]=|[<>])\s*" % (WORD, WORD))
+_FIELD: Final = re.compile(rb"@(%b)((?:\|@?%b)*)\s*+(:|[=!<>]=|[<>])\s*" % (WORD, WORD))
 _MISSING: Final = re.compile(rb"ismissing\s*\(\s*@(%b)\s*\)" % WORD, re.IGNORECASE)
 _TAG: Final = re.compile(
-    rb"\s*+(?:([w*]?)(%b)(\*?)|((?:\s*+(?:[^\s|{}\\]++|\\[\s\S]))++))\s*+([|}])" % _QUOTED
+    rb"\s*+(?:([w*]?)(%b)(\*?)|((?:\s*+(?:[^\s|{}\\]++|\\[\s\S]))+))\s*+([|}])" % _QUOTED
 )
 _BOUND: Final = rb"(\(?)\s*+([^\s,()\[\]]++)"
 _RANGE: Final = re.compile(rb"\[\s*+%b(?:[\s,]++%b)?\s*+\]" % (_BOUND, _BOUND))
 _OPERAND: Final = re.compile(rb"[-+$.\w]+")
-_BRACKETS: Final = re.compile(rb"\[((?:[^\]\\]++|\\[\s\S])*+)\]")
-_ITEM: Final = re.compile(rb"(?:[^\s,\\]++|\\[\s\S])++")
+_BRACKETS: Final = re.compile(rb"\[((?:[^\]\\]++|\\[\s\S])*)\]")
+_ITEM: Final = re.compile(rb"(?:[^\s,\\]++|\\[\s\S])+")
 _ARROW: Final = re.compile(rb"=>\s*")
 _ATTRIBUTES: Final = re.compile(rb"\s*+=>\s*+\{([^}]*+)\}")
 _ATTRIBUTE: Final = re.compile(rb"\s*+\$(\w+)\s*+:\s*+(\S++)\s*+")
 _LITERALS: Final = {
-    symbols: re.compile(rb"((?:[^%b\\]++|\\[\s\S]?)*+)([%b]?)" % (symbols, symbols))
+    symbols: re.compile(rb"((?:[^%b\\]++|\\[\s\S]?)*)([%b]?)" % (symbols, symbols))
     for symbols in (b"*", b"*?")
 }
 _CLAUSE_ENDS: Final = frozenset([b"", b")", b"|", b"="])
