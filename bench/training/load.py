@@ -47,6 +47,7 @@ _READS = ("GET @", "MGET @ @n @m", "HGETALL @j", "TTL @e", "LRANGE @l 0 9", "ZRA
 _OTHER_GROUPS = (
     *("WATCH a", "MULTI", "INCR a", "EXEC", "SUBSCRIBE news", "UNSUBSCRIBE news", "INFO"),
     *("CLIENT SETNAME training", "ECHO a", "TIME"),
+    *("JSON.SET j $ [1,[2]]", "JSON.GET j $", "JSON.SET j $[0] 3", "JSON.GET j $[1]", "FT._LIST"),
 )
 
 

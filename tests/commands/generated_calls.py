@@ -9,7 +9,7 @@ from typing import Final
 
 import respkv.node.commands  # noqa: F401  (declares all commands)
 from respkv.clock import Rng
-from respkv.commands.introspection.describe import text_of
+from respkv.commands.introspection.describe import commands, text_of
 from respkv.commands.introspection.syntax import Argument, parse_syntax
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from tests.commands.newer.versions import is_changed, is_new, is_newer
@@ -51,6 +51,7 @@ SETUP: Final = """
     XREADGROUP GROUP g c COUNT 1 STREAMS KEY:x >
     SET KEY:gone-never v PXAT 9999999999999
 """
+JSON_SETUP: Final = b'{"n":1,"s":"a","t":true,"l":[1,2.5,"x",[false]],"o":{"n":2,"l":[]}}'
 JUNK: Final = "LIMIT COUNT GET NX XX WITHSCORES x 0 -1 a STORE 9223372036854775807".split()
 
 
@@ -111,6 +112,13 @@ BY_NAME: Final = {
     "milliseconds": Words("99999999 9999999", "-5 0 x 9223372036854775807"),
     "seconds": Words("99999 9999999", "-5 0 x 9223372036854775807"),
 }
+JSON_WORDS: Final = {
+    "key": Words("j j j j2", "s other"),
+    "path": Words(
+        "$ . n $.s t $.l $.o.new $.* $..* $..l ..n $.l[-1] $.l[0,0,2:] $..[?(@>1)]", "$[ x"
+    ),
+    "value": Words('1 2 -0.5 "b" "é" null true [[],1] {"n":null,"l":[3]}', "1e308 { x"),
+}
 BY_TYPE: Final = {
     "integer": INTEGERS,
     "double": Words("0 1 -1.5 2 3.0e2 inf", "-inf nan x 0x10 (1"),
@@ -136,6 +144,7 @@ def _commands() -> list[Command]:
 
 COMMANDS: Final = [command for command in _commands() if not is_new(command)]  # of Redis 7.0
 CHANGED_COMMANDS: Final = list(filter(is_changed, _commands()))  # new, or with new options
+JSON_COMMANDS: Final = [each for each in commands() if each.group == "json" and each.specs]
 _parsed: Final = cache(parse_syntax)
 
 
@@ -155,10 +164,12 @@ def has_newer_form(argv: Argv) -> bool:
 class CallGenerator:
     """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot.
 
-    Calls have only the commands and options of Redis 7.0, unless `newer` is set.
+    Calls have only the commands and options of Redis 7.0, unless `newer` or `json` is set.
     """
 
-    def __init__(self, rng: Rng, tag: bytes = b"", newer: bool = False) -> None:
+    def __init__(self, rng: Rng, tag: bytes = b"", newer: bool = False, json: bool = False) -> None:
+        self._json = json
+        self._own_words: dict[str, Words] = {}  # of the command's group
         self._newer = newer
         self._rng = rng
         self._tag = tag
@@ -167,13 +178,15 @@ class CallGenerator:
 
     def setup(self) -> list[Argv]:
         """Return calls that give every key a value of its type."""
-        return [
+        documents = [[b"JSON.SET", self._tag + b"j", b"$", JSON_SETUP]] if self._json else []
+        return documents + [
             split(line.replace("KEY:", self._tag.decode())) for line in SETUP.strip().splitlines()
         ]
 
     def generate(self, command: Command) -> Argv:
         """Return a random call of `command`."""
-        self._keys = _keys_of(command.group)
+        self._own_words = JSON_WORDS if command.group == "json" else {}
+        self._keys = self._own_words.get("key") or _keys_of(command.group)
         self._is_lex = b"LEX" in command.name
         argv = command.name.split(b"|")
         argv += self._sequence(_parsed(text_of(command).syntax))
@@ -182,8 +195,10 @@ class CallGenerator:
 
     def generate_any(self) -> Argv:
         """Return a random call of a random command."""
-        commands = CHANGED_COMMANDS if self._newer and self._rng.below(3) == 0 else COMMANDS
-        return self.generate(commands[self._rng.below(len(commands))])
+        chosen = CHANGED_COMMANDS if self._newer and self._rng.below(3) == 0 else COMMANDS
+        if self._json and self._rng.below(8) == 0:
+            chosen = JSON_COMMANDS
+        return self.generate(chosen[self._rng.below(len(chosen))])
 
     def _available(self, arguments: list[Argument]) -> list[Argument]:
         return [each for each in arguments if self._newer or not is_newer(each.since)]
@@ -222,6 +237,7 @@ class CallGenerator:
             return [*words, self._tag + self._keys.pick(self._rng)]
         name = argument.name.lower()
         pool = BY_NAME.get(f"lex-{name}" if self._is_lex else name) or BY_NAME.get(name)
+        pool = self._own_words.get(name, pool)
         return [*words, (pool or BY_TYPE.get(argument.type, WORDS)).pick(self._rng)]
 
     def _mutated(self, argv: Argv) -> Argv:

@@ -13,6 +13,7 @@ WRITES = {
     for command in container.subcommands.values() or [container]
     if command.flags & (WRITE | CONNECTION | INTERNAL | SCRIPT) == WRITE
     and command.group != "scripting"
+    and command.name != b"FT.CREATE"
 }
 # Changes that generated arguments rarely make; @ is the prefix of the keys.
 _RARE = """
@@ -25,6 +26,7 @@ _RARE = """
     XDELEX @x DELREF IDS 1 1-1; XACKDEL @x g IDS 1 1-1; XCFGSET @x IDMP-MAXSIZE 7
     RENAMENX @f @renamed; MOVE @z 1; COPY @m @m DB 1 REPLACE; DELIFEQ @n 12; XGROUP DELCONSUMER @x g c
     GEORADIUS @geo 15 37 200 km STORE @other; GEORADIUSBYMEMBER @geo a 200 km STORE @other
+    FT.CREATE i PREFIX 1 @h SCHEMA a TAG; FT.DROPINDEX i DD
 """
 
 
@@ -33,7 +35,7 @@ class Calls:
 
     def __init__(self, seed: int, prefix: str = "") -> None:
         self._random = Random(seed)
-        self._generator = CallGenerator(SeededRng(seed), prefix.encode(), newer=True)
+        self._generator = CallGenerator(SeededRng(seed), prefix.encode(), newer=True, json=True)
         self.setup = self._generator.setup()
         payload = payload_of(("string", b"restored"))
         self._rare = [

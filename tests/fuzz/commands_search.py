@@ -86,7 +86,7 @@ class Search:
         """`on_call` receives each call before it runs."""
         self._on_call = on_call
         self._commands = declared()
-        self._setup = CallGenerator(SeededRng(0)).setup()
+        self._setup = CallGenerator(SeededRng(0), json=True).setup()
         self._rng: Random
         self._ours: Ours
         self._large_calls = 0
@@ -99,7 +99,7 @@ class Search:
             Exception: an internal error, which no client must be able to cause.
         """
         rng = self._rng = Random(seed)
-        calls = CallGenerator(SeededRng(seed), newer=True)
+        calls = CallGenerator(SeededRng(seed), newer=True, json=True)
         self._begin(proves=seed % VERIFIED_EVERY == 0)
         with lowered_threshold(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
             if seed % RESTORED_EVERY == 0:

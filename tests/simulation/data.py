@@ -59,7 +59,8 @@ class DataWorkload:
         self._world = world
         self._databases = databases
         self._calls = [
-            CallGenerator(world.rng, b"{d%d}" % slot, newer=True) for slot in range(SLOTS)
+            CallGenerator(world.rng, b"{d%d}" % slot, newer=True, json=True)
+            for slot in range(SLOTS)
         ]
 
     def burst(self, client: SimulatedClient) -> list[Call]:

@@ -1,1 +1,1 @@
-"""Documentation of the commands that Redis has in modules; the versions are those of the modules."""
+"""Documentation of the commands that Redis 8 has in its bundled modules."""

@@ -5,9 +5,9 @@ from typing import Final
 from respkv.commands.docs.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
 
 
-def _text(summary: str, syntax: str, since: str = "1.0.0") -> Text:
+def _text(summary: str, syntax: str) -> Text:
     complexity = "O(N) for N bytes of the document; if it was used recently, of the selected values"
-    return Text(summary, since=since, complexity=complexity, syntax=syntax)
+    return Text(summary, since="8.0.0", complexity=complexity, syntax=syntax)
 
 
 TEXTS: Final = {
@@ -28,12 +28,10 @@ TEXTS: Final = {
         "Keep only a range of each selected array", "key path start:integer stop:integer"
     ),
     "JSON.CLEAR": _text(
-        "Empty the selected arrays and objects, and make the selected numbers 0",
-        "key [path]",
-        "2.0.0",
+        "Empty the selected arrays and objects, and make the selected numbers 0", "key [path]"
     ),
-    "JSON.DEBUG": Text("Inspect how documents are stored", since="1.0.0", complexity=BY_SUBCOMMAND),
-    "JSON.DEBUG|HELP": Text(HELP_SUMMARY, since="1.0.0"),
+    "JSON.DEBUG": Text("Inspect how documents are stored", since="8.0.0", complexity=BY_SUBCOMMAND),
+    "JSON.DEBUG|HELP": Text(HELP_SUMMARY, since="8.0.0"),
     "JSON.DEBUG|MEMORY": _text("Return the size of each selected value's text", "key [path]"),
     "JSON.DEL": _text("Remove the selected values, or without a path the key", "key [path]"),
     "JSON.FORGET": _text("The same as JSON.DEL", "key [path]"),
@@ -41,16 +39,12 @@ TEXTS: Final = {
         "Return a document, or the selected values, as text",
         "key [INDENT indent] [NEWLINE newline] [SPACE space] [path...]",
     ),
-    "JSON.MERGE": _text(
-        "Apply a merge patch (RFC 7396) to the selected values", "key path value", "2.6.0"
-    ),
+    "JSON.MERGE": _text("Apply a merge patch (RFC 7396) to the selected values", "key path value"),
     "JSON.MGET": _text("Return what one path selects in several documents", "key... path"),
-    "JSON.MSET": _text("Do several JSON.SETs, all or none", "triplet(key path value)...", "2.6.0"),
+    "JSON.MSET": _text("Do several JSON.SETs, all or none", "triplet(key path value)..."),
     "JSON.NUMINCRBY": _text("Add to each selected number", "key path value:double"),
     "JSON.NUMMULTBY": _text("Multiply each selected number", "key path value:double"),
-    "JSON.NUMPOWBY": _text(
-        "Raise each selected number to a power", "key path value:double", "2.0.0"
-    ),
+    "JSON.NUMPOWBY": _text("Raise each selected number to a power", "key path value:double"),
     "JSON.OBJKEYS": _text("List the names in each selected object", "key [path]"),
     "JSON.OBJLEN": _text("Count the members of each selected object", "key [path]"),
     "JSON.RESP": _text("Return the selected values as nested arrays", "key [path]"),
@@ -60,6 +54,6 @@ TEXTS: Final = {
     ),
     "JSON.STRAPPEND": _text("Extend each selected string", "key [path] value"),
     "JSON.STRLEN": _text("Count the bytes of each selected string", "key [path]"),
-    "JSON.TOGGLE": _text("Negate each selected boolean", "key [path]", "2.0.0"),
+    "JSON.TOGGLE": _text("Negate each selected boolean", "key [path]"),
     "JSON.TYPE": _text("Name the type of each selected value", "key [path]"),
 }

@@ -7,25 +7,25 @@ from respkv.commands.docs.text import Text
 TEXTS: Final = {
     "FT.CREATE": Text(
         "Define an index of hashes or JSON documents; refused in cluster mode",
-        since="1.0.0",
+        since="8.0.0",
         complexity="O(1); each node then examines all keys in the background",
         syntax="index [ON type(HASH | JSON)] [prefixes(PREFIX count:integer prefix...)] "
         "[option...] SCHEMA field...",
     ),
     "FT.DROPINDEX": Text(
         "Remove an index, and with DD all keys of its type and prefixes",
-        since="2.0.0",
+        since="8.0.0",
         complexity="O(1); with DD, O(N) for N keys in the database",
         syntax="index [DD]",
     ),
     "FT.INFO": Text(
         "Describe an index: its fields, size, progress and the documents that it could not index",
-        since="1.0.0",
+        since="8.0.0",
         syntax="index",
     ),
     "FT.SEARCH": Text(
         "Find the documents that match a query, including every acknowledged write",
-        since="1.0.0",
+        since="8.0.0",
         complexity="O(N) for N documents that match a part of the query",
         syntax="index query [NOCONTENT] [WITHSCORES] [fields(RETURN count:integer field...)] "
         "[sort(SORTBY field [order(ASC | DESC)])] [page(LIMIT offset:integer count:integer)] "
@@ -33,11 +33,11 @@ TEXTS: Final = {
         "[option...]",
     ),
     "FT._LIST": Text(
-        "List the names of the indexes", since="2.0.0", complexity="O(N) for N indexes"
+        "List the names of the indexes", since="8.0.0", complexity="O(N) for N indexes"
     ),
     "RESPKV.INDEXES": Text(
         "List the arguments of FT.CREATE for each index",
-        since="2.0.0",
+        since="8.0.0",
         complexity="O(N) for N indexes",
     ),
 }
