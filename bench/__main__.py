@@ -34,6 +34,7 @@ from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
+from bench.json_documents import json_documents
 from bench.large import huge_commands
 from bench.long_runs import LONG_RUNS
 from bench.lua.scenario import scripts
@@ -66,6 +67,7 @@ SCENARIOS = {
     **DATA_TYPES,
     "small-values": small_values,
     "field-expiry": field_expiry,
+    "json": json_documents,
     "search": search,
     "search-vectors": search_vectors,
     "retries": retries,

@@ -22,6 +22,7 @@ GROUPS = {
         "retries": "tests.simulation.retries",
         "feed": "tests.feed.simulation",
         "data": "tests.simulation.data",
+        "search": "tests.search.simulation",
         "upgrades": "tests.simulation.upgrades",
         "revoking": "tests.simulation.revoking",
         "planted-bugs": "tests.planted_bugs.__main__",

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.harness.client import InlineClient
+from tests.manual.pages import examples
 
 DOCUMENT = b'{"n":1,"s":"a b","t":true,"l":[1,2.5,"x"],"o":{"n":2,"l":[]}}'
 # A command without its key; its reply; and what it changes in the text.
@@ -155,3 +156,9 @@ def test_changes_survive_when_more_documents_are_used_than_stay_parsed(client):
     for line in ("JSON.SET {} $ []", "JSON.ARRAPPEND {} $ 1", "JSON.ARRAPPEND {} $ 2"):
         client.pipeline(*map(line.format, keys))
     assert set(client.call("JSON.MGET", *keys, ".")) == {b"[1,2]"}
+
+
+def test_the_example_of_the_manual_runs(server):
+    names = {}
+    exec(examples("json.md").replace("Redis(", f"Redis(port={server.port}, "), names)
+    names["documents"].client.close()

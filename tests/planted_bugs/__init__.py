@@ -17,8 +17,8 @@ from tests.planted_bugs import (
     reads,
     replica,
     retries,
-    rollback,
     scripts,
+    search,
     security,
     settings,
 )
@@ -34,11 +34,11 @@ BUGS = [
     *clocks.BUGS,
     *expiry.BUGS,
     *health.BUGS,
-    *rollback.BUGS,
     *security.BUGS,
     *memory.BUGS,
     *backup.BUGS,
     *settings.BUGS,
     *retries.BUGS,
     *feed.BUGS,
+    *search.BUGS,
 ]

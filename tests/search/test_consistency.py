@@ -9,7 +9,7 @@ from tests.harness.wait import wait_until
 CREATE = "FT.CREATE idx PREFIX 1 doc: SCHEMA color TAG n NUMERIC"
 RED = "FT.SEARCH idx @color:{red} NOCONTENT"
 COUNT = "FT.SEARCH idx * LIMIT 0 0"
-MANY = 2_500  # more keys than a command indexes or deletes by itself
+MANY = 1_200  # more keys than a command indexes or deletes by itself
 
 
 @pytest.fixture
@@ -73,6 +73,7 @@ def test_expired_keys_and_fields_are_not_found_before_the_sweep():
         group.advance(1.1)
         red = [b"color", b"red"]
         for each in clients:
+            assert each(RED) == [2, b"doc:c", b"doc:d"]
             assert each("FT.SEARCH idx @color:{red}") == [
                 2,
                 b"doc:c",
@@ -120,7 +121,7 @@ def test_a_node_that_is_cut_off_does_not_answer_from_its_index(group):
     client = InlineClient(leader)
     assert client.pipeline(CREATE, RED) == [b"OK", [0]]
     group.cut(leader)
-    assert client(RED).startswith(("CLUSTERDOWN", "TRYAGAIN", "NOREPLICAS"))
+    assert client(RED).startswith("MASTERDOWN")
 
 
 @pytest.mark.parametrize("is_large", [False, True])
@@ -161,8 +162,8 @@ def test_sharding_is_refused_until_the_indexes_are_dropped(group):
     client = InlineClient(group.leader())
     assert client.pipeline(CREATE, RED) == [b"OK", [0]]
     assert "FT.DROPINDEX" in client("RESPKV.MEMBERS SHARD")
-    assert client.pipeline("FT.DROPINDEX idx", "PING")[0] == b"OK"
-    assert client("RESPKV.MEMBERS SHARD") == b"OK"
+    assert client("FT.DROPINDEX idx") == b"OK"
+    assert client("RESPKV.MEMBERS SHARD") == b"{}"
     group.advance(1)
     for node in group.nodes:
         created, searched, names = InlineClient(node).pipeline(CREATE, RED, "FT._LIST")

@@ -1,5 +1,6 @@
 """What a server needs and imports for search."""
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,12 +12,14 @@ from tests.search.test_consistency import CREATE, RED
 pytestmark = pytest.mark.system
 
 
-def test_a_node_without_the_extra_keeps_everything_and_names_it(tmp_path, monkeypatch):
+def test_a_node_without_the_extra_keeps_everything_and_names_it(tmp_path):
     hidden = tmp_path / "path" / "pyroaring.py"
     hidden.parent.mkdir()
     hidden.write_text("raise ModuleNotFoundError(\"No module named 'pyroaring'\")")
-    monkeypatch.setenv("PYTHONPATH", str(hidden.parent))
-    with ServerProcess(tmp_path / "data") as server:
+    (hidden.parent / "respkv").symlink_to(Path("respkv").resolve())
+    server = ServerProcess(tmp_path / "data")
+    server.python, server.source = sys.executable, hidden.parent
+    with server:
         with InlineClient(server) as client:
             client.pipeline("HSET doc:a color red", "INFO", "COMMAND DOCS", "FT._LIST")
             libraries = Path(f"/proc/{server.process.pid}/maps").read_text()

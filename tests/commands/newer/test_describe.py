@@ -8,7 +8,12 @@ from respkv.commands.table import Command
 from tests.commands.newer.versions import decoded, docs_at, is_changed, is_new, tokens_in
 from tests.commands.reference import Reference
 
-DECLARED = [part for one in describe.commands() for part in (one, *one.subcommands.values())]
+DECLARED = [
+    part
+    for one in describe.commands()
+    if one.group not in ("json", "search")  # the reference servers have no modules
+    for part in (one, *one.subcommands.values())
+]
 pytestmark = pytest.mark.parametrize(
     "command", list(filter(is_changed, DECLARED)), ids=lambda command: command.name.decode()
 )

@@ -1,0 +1,87 @@
+"""Bugs in keeping search indexes current, and in replicating JSON."""
+
+from functools import partial
+
+from tests.planted_bugs.bug import PlantedBug
+
+_simulated = partial(PlantedBug, simulation="tests search")
+
+BUGS = [
+    _simulated(
+        "search: the backlog is not indexed first",
+        "search/indexer.py",
+        [
+            (
+                "if local.build or self.backlog_size():\n            work",
+                "if local.build:\n            work",
+            )
+        ],
+    ),
+    _simulated(
+        "search: an unfinished index answers",
+        "search/indexer.py",
+        [
+            (
+                "is_in_long_build():\n            raise CommandError(NOT_READY)",
+                "is_in_long_build():\n            return",
+            )
+        ],
+    ),
+    _simulated(
+        "search: expired documents stay until the sweep",
+        "search/indexer.py",
+        [("deadline_ms = database.next_expiry_ms(key, now_ms)", "deadline_ms = -1")],
+    ),
+    _simulated(
+        "search: expired fields are indexed",
+        "search/documents.py",
+        [("value.get(field, now_ms)", "value.get(field)")],
+    ),
+    _simulated(
+        "search: a swapped database keeps its index",
+        "search/indexer.py",
+        [(" and keyspace.databases[0] is self._database", "")],
+    ),
+    _simulated(
+        "search: a key that changes its type stays indexed",
+        "search/indexer.py",
+        [
+            (
+                "else:\n                    local.index.remove",
+                "elif value is None:\n                    local.index.remove",
+            )
+        ],
+    ),
+    _simulated(
+        "search: a new key is not marked as changed",
+        "keyspace/keyspace.py",
+        [
+            (
+                "            self.touched.add(key)\n        if self.watches_writes",
+                "            pass\n        if self.watches_writes",
+            )
+        ],
+    ),
+    _simulated(
+        "search: snapshots lack the definitions",
+        "keyspace/snapshots/state.py",
+        [('    _versioned(b"X", lambda keyspace: keyspace.indexes),\n', "")],
+    ),
+    PlantedBug(
+        "search: the leader's clock expires no document",
+        "search/indexer.py",
+        [("            raise LogTimeBehind", "            pass")],
+        test="tests/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
+    ),
+    PlantedBug(
+        "search: a forwarded search has all permissions",
+        "replica/apply/forwarded_results.py",
+        [("user and flags & AS_USER", "user and flags & SCRIPT")],
+        test="tests/search/test_permissions.py::test_a_search_needs_all_prefixes",
+    ),
+    _simulated(
+        "search: a JSON write with a query is not logged",
+        "json/declarations.py",
+        [("return run_logged(keyspace, logged)", "return self._handler(keyspace, logged)")],
+    ),
+]
