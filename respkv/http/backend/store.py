@@ -79,7 +79,8 @@ _MERGE_DOCUMENT: Final = f"""{_CHECK}if kind ~= '{_DOCUMENT}' then return 0 end
 if ARGV[4] ~= '0' and not redis.acl_check_cmd('PEXPIRE', KEYS[1], ARGV[4]) then
   return redis.call('PEXPIRE', KEYS[1], ARGV[4]) -- fails before anything has changed
 end
-redis.call('JSON.MERGE', KEYS[1], '$', ARGV[3])
+local merged = redis.pcall('JSON.MERGE', KEYS[1], '$', ARGV[3])
+if merged and merged.err then return merged end
 if ARGV[4] ~= '0' then redis.call('PEXPIRE', KEYS[1], ARGV[4]) end
 return redis.call('JSON.GET', KEYS[1]) or 'null'
 """

@@ -54,9 +54,7 @@ class DocumentType(DataType):
     def comparable(self, content: bytes, now_ms: int, /) -> Any:
         """Servers differ in how they print numbers and escapes, and in the order of members."""
         try:
-            return json.dumps(
-                json.loads(content, parse_float=_number, parse_int=_integer), sort_keys=True
-            )
+            return json.dumps(json.loads(content, parse_float=_number), sort_keys=True)
         except (ValueError, RecursionError):
             return content
 
@@ -67,8 +65,3 @@ class DocumentType(DataType):
 def _number(text: str) -> float | int:
     number = float(text)
     return int(number) if number.is_integer() else number
-
-
-def _integer(text: str) -> float | int:
-    """Redis stores an integer as a float if it needs more than 64 bits."""
-    return int(text) if -(2**63) <= int(text) < 2**64 else _number(text)

@@ -10,6 +10,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from functools import partial
 from itertools import chain, product
 from typing import Any, Final
 
@@ -20,6 +21,7 @@ from respkv.migration.feed.client import POLL_SECONDS, Call, FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.server import Server
+from respkv.remote.capacity import PROBED_KEY, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.indexes import Definitions, read_indexes
 
@@ -107,7 +109,8 @@ class Mirror:
 
     def check_types(self) -> None:
         """Raise MigrationError if the source has a key of a type that the destination lacks."""
-        for name, db in product(self._destination.missing_types, self._scans):
+        unused = missing_types(partial(self._source.router.call, key=PROBED_KEY))
+        for name, db in product(self._destination.missing_types - unused, self._scans):
             for key in chain.from_iterable(self._scan_source(db, b"TYPE", name.encode())):
                 if key.startswith(self.prefixes or b""):
                     self._destination.check_type(key, name)
@@ -140,7 +143,7 @@ class Mirror:
     def _scan(self, command: bytes, db: int, *options: bytes) -> Iterator[list[bytes]]:
         cursor = b""
         while cursor != b"0":  # a cursor stays valid at another leader
-            call = command, cursor or b"0", b"COUNT", SCAN_KEYS, *options
+            call: Call = (command, cursor or b"0", b"COUNT", SCAN_KEYS, *options)
             ((cursor, keys),) = self._source.run([(cursor, call)], db)
             yield keys
 
