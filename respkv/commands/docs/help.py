@@ -371,7 +371,7 @@ HISTOGRAM [COMMAND ...]
 """,
     "MODULE": """
 LIST
-    Return an empty list, because respkv does not support modules.
+    List JSON and search, which are built in.
 LOAD <path> [<arg> ...]
     Refused: use Lua scripts or functions instead.
 LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]

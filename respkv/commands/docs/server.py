@@ -13,7 +13,7 @@ _SNAPSHOT: Final = "O(N) for N bytes of data, in the background"
 _FLUSH: Final = "O(1); the memory is freed incrementally afterwards"
 _ASYNC: Final = "`ASYNC` is accepted; respkv frees the memory incrementally with or without it."
 _SYNC: Final = "`SYNC` is accepted; respkv ignores it."
-_MODULES: Final = "Refused: respkv does not support modules; use Lua scripts or functions"
+_MODULES: Final = "Refused: respkv cannot load modules; use Lua scripts or functions"
 _REPLICATION: Final = "Refused: respkv replicates with Raft, so a Redis replica cannot follow it"
 _FOLLOW: Final = (
     "Refused, because Raft elects the leader; only NO ONE succeeds, with no effect, on a "
@@ -344,7 +344,7 @@ TEXTS: Final = {
         syntax="key [SAMPLES count:integer]",
     ),
     "MODULE": Text(
-        "Exists for compatibility only, because respkv does not support modules",
+        "Exists for compatibility only, because respkv cannot load modules",
         since="4.0.0",
         complexity=BY_SUBCOMMAND,
     ),

@@ -9,6 +9,7 @@ const LINES_MAX = 200;
 const DANGEROUS = [
   [/^flushall /, "Every key in every database is deleted, on all nodes. Only a backup can bring them back."],
   [/^flushdb /, "Every key in database 0 is deleted, on all nodes. Only a backup can bring them back."],
+  [/^ft\.dropindex /, "The index is deleted, so its searches fail. With DD, all its documents are deleted too."],
   [/^swapdb /, "All clients of each database immediately see the keys of the other."],
   [/^keys /, "All matching keys are sent at once, which can overload the nodes and this page. The filter above is safe."],
   [/^shutdown /, "The node stops and disconnects its clients. Keys are unavailable unless other nodes keep a quorum."],
