@@ -1,9 +1,10 @@
-"""Fetches the programs that a tier needs and pip does not install."""
+"""Fetches the programs that a tier needs and the `test` extra does not install."""
 
 import os
 import shutil
 import subprocess
 
+from tests.applications.search.packages import install_search_libraries
 from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import (
     CONDA_PEERS,
@@ -47,6 +48,7 @@ def fetch_for(tier: str) -> None:
         _fetch_newer_references()
     if tier == "ecosystem":
         _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
+        install_search_libraries()
 
 
 def _fetch_newer_references() -> None:

@@ -1,0 +1,1 @@
+"""Programs for the libraries that need JSON and search."""

@@ -1,0 +1,82 @@
+"""RedisVL's indexes, queries, semantic cache and message history."""
+
+import asyncio
+import sys
+
+from redisvl.extensions.cache.llm import SemanticCache
+from redisvl.extensions.message_history import SemanticMessageHistory
+from redisvl.index import AsyncSearchIndex, SearchIndex
+from redisvl.query import CountQuery, FilterQuery, TextQuery, VectorQuery, VectorRangeQuery
+from redisvl.query.filter import Geo, GeoRadius, Num, Tag, Text
+from redisvl.redis.utils import array_to_buffer
+from redisvl.utils.vectorize import CustomVectorizer
+
+from tests.applications.search.notes import NOTES, embed
+
+FIELDS = [
+    {"name": "name", "type": "tag"},
+    {"name": "text", "type": "text"},
+    {"name": "author", "type": "tag"},
+    {"name": "year", "type": "numeric", "attrs": {"sortable": True}},
+    {"name": "place", "type": "geo"},
+    {"name": "vector", "type": "vector", "attrs": {"dims": 3, "algorithm": "hnsw"}},
+]
+
+
+def load(url, storage):
+    schema = {"index": {"name": "notes", "storage_type": storage}, "fields": FIELDS}
+    index = SearchIndex.from_dict(schema, redis_url=url)
+    assert not index.exists()
+    index.create()
+    for longitude, (name, (text, metadata)) in enumerate(NOTES.items()):
+        vector = embed(text) if storage == "json" else array_to_buffer(embed(text), "float32")
+        record = {"name": name, "text": text, "place": f"{longitude},50", "vector": vector}
+        index.load([record | metadata], id_field="name")
+    return index
+
+
+def check_queries(index):
+    def names(query):
+        return [each["name"] for each in index.query(query.return_fields("name"))]
+
+    found = index.query(VectorQuery(embed("cat"), "vector"))
+    assert [round(float(each["vector_distance"]), 3) for each in found] == [0, 0.293, 1]
+    by_jon = Tag("author") == "Jon Doe"
+    assert names(VectorQuery(embed("fish"), "vector", filter_expression=by_jon)) == ["n-3", "n-2"]
+    assert names(VectorRangeQuery(embed("cat"), "vector", distance_threshold=0.5)) == ["n-1", "n-2"]
+    assert names(TextQuery("sleeping fish", "text", stopwords=None)) == ["n-3", "n-1"]
+    assert names(FilterQuery(Num("year") > 2020).sort_by("year", asc=False)) == ["n-3", "n-2"]
+    assert names(FilterQuery((Text("text") % "sle*") & (Tag("author") != "Jon Doe"))) == ["n-1"]
+    assert names(FilterQuery(Geo("place") == GeoRadius(1.1, 50, 20, "km"))) == ["n-2"]
+    assert [len(page) for page in index.paginate(FilterQuery(), page_size=2)] == [2, 1]
+
+
+async def check_existing(url, schema):
+    async with await AsyncSearchIndex.from_existing("notes", redis_url=url) as index:
+        assert index.schema.index == schema.index
+        assert index.schema.fields["vector"].attrs == schema.fields["vector"].attrs
+        assert await index.query(CountQuery(Num("year") <= 2022)) == 2
+        assert await index.clear() == 3
+        await index.delete()
+
+
+def check_extensions(url):
+    settings = {"redis_url": url, "vectorizer": CustomVectorizer(embed), "distance_threshold": 0.1}
+    cache = SemanticCache("answers", ttl=3600, **settings)
+    cache.store("What do cats eat?", "Mice")
+    assert [hit["response"] for hit in cache.check("Food for a cat")] == ["Mice"]
+    assert cache.check("Food for a dog") == []
+    history = SemanticMessageHistory("chat", **settings)
+    for text in ("my cat", "my dog", "my fish"):
+        history.add_message({"role": "user", "content": text})
+    assert history.get_recent(top_k=2, as_text=True) == ["my dog", "my fish"]
+    assert history.get_relevant("cats", as_text=True) == ["my cat"]
+
+
+if __name__ == "__main__":
+    for url in sys.argv[1:]:
+        for storage in ("hash", "json"):
+            index = load(url, storage)
+            check_queries(index)
+            asyncio.run(check_existing(url, index.schema))
+        check_extensions(url)
