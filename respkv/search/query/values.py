@@ -31,7 +31,7 @@ def find_field(schema: Schema, name: bytes, *kinds: str) -> Field:
 
 def require_flag(field: Field, flag: str) -> None:
     if flag not in field.flags:
-        raise invalid(f"this query needs field {quoted(field.name)} to be defined with {flag}")
+        raise invalid(f"Use `{flag}` in field creation to run this query on {quoted(field.name)}")
 
 
 def parse_number(raw: bytes) -> float:
