@@ -87,7 +87,7 @@ class Documents:
         ]
         self._digests = Column(memory, np.int64)  # of the sources, to skip those that are unchanged
         self._memory = memory
-        self._column_bytes = 9 + 7 * len(self.fields)  # of one document
+        self._column_bytes = 9 + sum(index.column_bytes for index in self.fields.values())
 
     def put(self, key: bytes, source: Source) -> None:
         digest = hash(source if isinstance(source, bytes) else tuple(source.items()))

@@ -81,7 +81,7 @@ class Condition:
         return self.context.contains(self.matches(), ids)
 
     def filter(self, ids: Array) -> Array:
-        self.context.work_left -= 6 * len(ids)
+        self.context.work_left -= 10 * len(ids)
         return ids.compress(self.test(ids))
 
     def scores(self, ids: Array) -> Array:

@@ -29,6 +29,8 @@ class NotIndexable(Exception):
 class FieldIndex(ABC, Generic[Parsed]):
     """Each document is added to every field, also to those for which it has no value."""
 
+    column_bytes = 8  # of each document; `add` counts the rest of its memory
+
     def __init__(self, field: Field, schema: Schema, memory: Memory) -> None:
         self.field = field
         self.missing = BitMap()

@@ -21,6 +21,8 @@ Parsed = tuple[bytes | None, list[bytes]]  # the value to sort by, and the disti
 class TagIndex(FieldIndex[Parsed]):
     """Most documents have one tag, which is also their sort value. The others need a list."""
 
+    column_bytes = 4
+
     def __init__(self, field: Field, schema: Schema, memory: Memory) -> None:
         super().__init__(field, schema, memory)
         self.terms = Dictionary(memory)

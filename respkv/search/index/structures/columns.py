@@ -66,9 +66,9 @@ class Column:
 class ObjectColumn(Generic[Item]):
     """A growing list in chunks of 256. Chunks that were never written share one list."""
 
-    def __init__(self, memory: Memory, default: Item) -> None:
+    def __init__(self, memory: Memory, default: Item, chunks_freed_per_step: int = 8) -> None:
         self._blank = [default] * 256
-        self._chunks: list[list[Item]] = memory.register([], 8)
+        self._chunks: list[list[Item]] = memory.register([], chunks_freed_per_step)
 
     def get(self, position: int) -> Item:
         try:

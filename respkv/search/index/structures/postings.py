@@ -11,6 +11,7 @@ from respkv.search.index.structures.columns import BYTES_OVERHEAD, Array, Memory
 
 # Most terms are rare, and a sparse bitmap takes up to 80 bytes a member. So a short list is packed.
 _PACKED_BYTES_MAX: Final = 476
+_DENSE_MEMBERS: Final = 2048  # further members of a bitmap take about a byte each
 _pack: Final = Struct("I").pack
 
 
@@ -25,11 +26,11 @@ def to_bitmap(ids: Array) -> BitMap:
 class Postings:
     def __init__(self, memory: Memory) -> None:
         self._memory = memory
-        self._lists = ObjectColumn[bytes | BitMap](memory, b"")
+        self._lists = ObjectColumn[bytes | BitMap](memory, b"", chunks_freed_per_step=1)
 
     def add(self, term: int, member: int) -> None:
         members = self._lists.get(term)
-        self._memory.used += 4
+        self._memory.used += 4 if len(members) < _DENSE_MEMBERS else 1
         if not isinstance(members, bytes):
             members.add(member)
         elif len(members) < _PACKED_BYTES_MAX:
@@ -42,7 +43,7 @@ class Postings:
     def remove(self, term: int, member: int) -> bool:
         """Remove a member, and return whether it was the last."""
         members = self._lists.get(term)
-        self._memory.used -= 4
+        self._memory.used -= 4 if len(members) <= _DENSE_MEMBERS else 1
         remaining = array("I", members) if isinstance(members, bytes) else members
         remaining.remove(member)
         if not remaining:
