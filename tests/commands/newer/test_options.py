@@ -88,7 +88,10 @@ def test_random_polygons(valkey: Reference, handlers: Ours) -> None:
     [
         ("arset a 0 x", b"arrays"),
         ("VCARD v", b"vector sets"),
-        ("JSON.GET k", b"modules"),
+        ("BF.ADD k a", b"Bloom filters"),
+        ("TS.GET k", b"time series"),
+        ("FT.AGGREGATE i *", b"aggregation"),
+        ("ft.sugget k a", b"suggestions"),
         ("CLUSTER migrateslots", b"slot migration"),
     ],
 )
