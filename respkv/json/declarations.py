@@ -55,7 +55,8 @@ class _Write:
     def run(self, keyspace: Keyspace, argv: Argv) -> Reply:
         if keyspace.context.applying:
             return self._handler(keyspace, argv)
-        return run_logged(keyspace, self.resolved(argv, partial(find_document, keyspace)))
+        logged = self.resolved(argv, partial(find_document, keyspace))
+        return run_logged(keyspace, logged)
 
     def resolved(self, argv: Argv, find: Callable[[bytes], Document | None]) -> Argv:
         """Return the call as it is logged, with each query replaced by its matches."""
