@@ -2,9 +2,9 @@
 
 TOPICS = ("cat", "dog", "fish")
 NOTES = {
-    "n-1": ("Cats sleep all day", {"author": "mira@example.com", "year": 2020}),
-    "n-2": ("The dog chases the cat", {"author": "Jon Doe", "year": 2022}),
-    "n-3": ("Fish never sleep in the fish tank", {"author": "Jon Doe", "year": 2024}),
+    "n-1": ("Cats sleep all day", {"sender": "mira@example.com", "year": 2020}),
+    "n-2": ("The dog chases the cat", {"sender": "Jon Doe", "year": 2022}),
+    "n-3": ("Fish never sleep in the fish tank", {"sender": "Jon Doe", "year": 2024}),
 }
 
 

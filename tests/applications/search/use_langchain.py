@@ -14,7 +14,7 @@ from redisvl.query.filter import Num, Tag
 
 from tests.applications.search.notes import NOTES, embed
 
-METADATA = [{"name": "author", "type": "tag"}, {"name": "year", "type": "numeric"}]
+METADATA = [{"name": "sender", "type": "tag"}, {"name": "year", "type": "numeric"}]
 
 
 class Topics(Embeddings):
@@ -35,7 +35,7 @@ def check_vector_store(url, storage):
     store.add_texts(*zip(*NOTES.values(), strict=True), keys=[*NOTES])
     found = store.similarity_search_with_score("cat", k=2)
     assert [round(distance, 3) for _, distance in found] == [0, 0.293]
-    older_by_jon = (Tag("author") == "Jon Doe") & (Num("year") < 2024)
+    older_by_jon = (Tag("sender") == "Jon Doe") & (Num("year") < 2024)
     assert years(store.similarity_search("fish", filter=older_by_jon)) == [2022]
     assert years(store.max_marginal_relevance_search("cat", k=2, lambda_mult=0.1)) == [2020, 2024]
     assert years(store.get_by_ids(["n-3"])) == [2024]

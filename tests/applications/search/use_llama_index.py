@@ -13,7 +13,7 @@ from redisvl.schema import IndexSchema
 from tests.applications.search.notes import NOTES, embed
 
 FIELDS = [
-    *({"name": name, "type": "tag"} for name in ("id", "doc_id", "author")),
+    *({"name": name, "type": "tag"} for name in ("id", "doc_id", "sender")),
     {"name": "text", "type": "text"},
     {"name": "year", "type": "numeric"},
     {"name": "vector", "type": "vector", "attrs": {"dims": 3, "algorithm": "flat"}},
@@ -38,7 +38,7 @@ def check(url):
         node.relationships[NodeRelationship.SOURCE] = RelatedNodeInfo(node_id=f"file/{key}")
         index.insert_nodes([node])
     assert ranking(index.as_retriever().retrieve(CAT)) == [("n-1", 1), ("n-2", 0.707)]
-    by_jon = MetadataFilter(key="author", value="Jon Doe")
+    by_jon = MetadataFilter(key="sender", value="Jon Doe")
     recent = MetadataFilter(key="year", value=2022, operator=">")
     retriever = index.as_retriever(filters=MetadataFilters(filters=[by_jon, recent]))
     assert ranking(retriever.retrieve(CAT)) == [("n-3", 0)]

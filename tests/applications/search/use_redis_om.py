@@ -26,15 +26,15 @@ def keys(query):
 def check_hashes():
     class Note(HashModel, index=True):
         text: str = Field(index=True, full_text_search=True)
-        author: str = Field(index=True)
+        sender: str = Field(index=True)
         year: int = Field(index=True, sortable=True)
 
     for key, (text, metadata) in NOTES.items():
         Note(pk=key, text=text, **metadata).save()
     Migrator().run()
-    assert keys(Note.find(Note.author == "mira@example.com")) == ["n-1"]
+    assert keys(Note.find(Note.sender == "mira@example.com")) == ["n-1"]
     assert keys(Note.find(Note.text % "sleeping").sort_by("-year")) == ["n-3", "n-1"]
-    assert keys(Note.find(~(Note.year > 2022) & Note.author.startswith("Jon"))) == ["n-2"]
+    assert keys(Note.find(~(Note.year > 2022) & Note.sender.startswith("Jon"))) == ["n-2"]
     Note.get("n-1").update(year=2030)
     assert Note.find(Note.year < 2030).delete() == 2
     assert Note.find().count() == 1
@@ -42,7 +42,7 @@ def check_hashes():
 
 def check_documents():
     class Source(EmbeddedJsonModel, index=True):
-        author: str = Field(index=True)
+        sender: str = Field(index=True)
         year: int = Field(index=True)
 
     class Page(JsonModel, index=True):
@@ -55,7 +55,7 @@ def check_documents():
     for key, (text, metadata) in NOTES.items():
         Page(pk=key, source=Source(**metadata), words=text.split(), vector=embed(text)).save()
     assert Page.get("n-2").source.year == 2022
-    assert keys(Page.find(Page.source.author == "Jon Doe", Page.words << ["sleep"])) == ["n-3"]
+    assert keys(Page.find(Page.source.sender == "Jon Doe", Page.words << ["sleep"])) == ["n-3"]
     nearest = KNNExpression(2, Page.vector, Page.distance, struct.pack("<3f", *embed("cat")))
     found = Page.find(knn=nearest).all()
     assert [(page.pk, round(page.distance, 3)) for page in found] == [("n-1", 0), ("n-2", 0.293)]

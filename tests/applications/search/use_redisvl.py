@@ -16,7 +16,7 @@ from tests.applications.search.notes import NOTES, embed
 FIELDS = [
     {"name": "name", "type": "tag"},
     {"name": "text", "type": "text"},
-    {"name": "author", "type": "tag"},
+    {"name": "sender", "type": "tag"},
     {"name": "year", "type": "numeric", "attrs": {"sortable": True}},
     {"name": "place", "type": "geo"},
     {"name": "vector", "type": "vector", "attrs": {"dims": 3, "algorithm": "hnsw"}},
@@ -41,12 +41,12 @@ def check_queries(index):
 
     found = index.query(VectorQuery(embed("cat"), "vector"))
     assert [round(float(each["vector_distance"]), 3) for each in found] == [0, 0.293, 1]
-    by_jon = Tag("author") == "Jon Doe"
+    by_jon = Tag("sender") == "Jon Doe"
     assert names(VectorQuery(embed("fish"), "vector", filter_expression=by_jon)) == ["n-3", "n-2"]
     assert names(VectorRangeQuery(embed("cat"), "vector", distance_threshold=0.5)) == ["n-1", "n-2"]
     assert names(TextQuery("sleeping fish", "text", stopwords=None)) == ["n-3", "n-1"]
     assert names(FilterQuery(Num("year") > 2020).sort_by("year", asc=False)) == ["n-3", "n-2"]
-    assert names(FilterQuery((Text("text") % "sle*") & (Tag("author") != "Jon Doe"))) == ["n-1"]
+    assert names(FilterQuery((Text("text") % "sle*") & (Tag("sender") != "Jon Doe"))) == ["n-1"]
     assert names(FilterQuery(Geo("place") == GeoRadius(1.1, 50, 20, "km"))) == ["n-2"]
     assert [len(page) for page in index.paginate(FilterQuery(), page_size=2)] == [2, 1]
 
