@@ -25,7 +25,7 @@ DEFINITION = (
 )
 WORDS = ["run", "Running", "runs", "red", "the", "Été", "a\\-b", "shoe", "x,y", ""]
 CLAUSES = (
-    "*;run;the;été;ru*;*un*;w'r?n*';%rum%;%%$w%%;$w;$w*;\"red shoe\";@t|u:(red run);@t:'';"
+    "*;run;the;@t:the;red.the;été;ru*;*un*;w'r?n*';%rum%;%%$w%%;$w;$w*;\"red shoe\";@t|u:(red run);@t:'';"
     '@c:{red|x};@c:{r*};@c:{$w};@c:{""};@n:[(1 $n];@n:[-inf +inf];@n!=2;@n>=-$n;@g:[1 2 300 km];'
     "ismissing(@c);@v:[VECTOR_RANGE 1 $v];@v:[VECTOR_RANGE $n $v]=>{$yield_distance_as:d}"
 ).split(";")

@@ -37,6 +37,12 @@ run # VERBATIM # b
 red # INFIELDS 1 body # c
 the ##
 the hat ## d
+@title:the hat # DIALECT 2 # d
+@title:the @color:{red} ## b
+@title:("will") @color:{red} ##
+@title:(-the) @color:{red} ## a
+@title:shoes.for ## b
+@title:("shoes.for") ## b
 the hat # NOSTOPWORDS #
 été e\-mail ## c
 mail ##

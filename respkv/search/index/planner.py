@@ -69,6 +69,8 @@ class Plan:
             case tree.Word():
                 terms = self._terms(node)
                 return HasWord(context, terms, inherited.weight, self._documents.text_fields)
+            case tree.Stopword():
+                return self._has_stopword(node)
             case tree.Phrase():
                 return Proximity(context, self._build_all([*node.words], inherited), 0, True)
             case tree.Attributes():
@@ -103,6 +105,14 @@ class Plan:
         if isinstance(node, tree.Attributes):
             return self._has_words(node.child)
         return isinstance(node, tree.Word | tree.Phrase)
+
+    def _has_stopword(self, node: tree.Stopword) -> Condition:
+        found: list[Condition] = []
+        for index in self._documents.text_fields:
+            self._context.charge(0)
+            if node.fields is None or index.field.name in node.fields:
+                found.append(Among(self._context, index.by_stopword.get(node.word) or BitMap()))
+        return Union(self._context, found)
 
     def _terms(self, word: tree.Word) -> Terms:
         terms: Terms = {}

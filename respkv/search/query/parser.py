@@ -3,6 +3,9 @@
 What a character means depends on the brackets around it, so there is no separate lexer. A rule
 returns None for a clause of only stopwords, which its parent omits. Parameters are looked up once
 their place in the tree is known, so their content is never read as syntax.
+
+Some clients keep names such as `users.will` in TEXT fields, and delete what they find. So a stopword
+is required where a dot joins it to another word, or where a field's condition has no other words.
 """
 
 import re
@@ -77,6 +80,7 @@ class Parser:
         self._dialect = dialect
         self._stopwords = stopwords
         self._offset = self._depth = self._terms = self._bytes = 0
+        self._keeps_stopwords = False
         self.nearest: tree.Similar | None = None
 
     def parse(self, fields: Names) -> Node:
@@ -214,7 +218,16 @@ class Parser:
         for each in names:
             find_field(self._schema, each, "TEXT")
         fields = tuple(each for each in names if outer is None or each in outer)
-        return self._clause(fields)
+        start = self._offset
+        node = self._clause(fields)
+        # Further words may follow, as in `@title:the matrix`.
+        if node or (self._peek() and _PLAIN_WORD.match(self._text, self._offset)):
+            return node
+        self._count(0, self._offset - start)
+        self._offset, self._keeps_stopwords = start, True
+        node = self._clause(fields)
+        self._keeps_stopwords = False
+        return node or tree.Or([])
 
     def _number(self, raw: bytes) -> float:
         if raw[:2] in (b"-$", b"+$"):
@@ -303,26 +316,39 @@ class Parser:
         if self._peek() == b"*" and not _ONE_WORD.match(self._text, self._offset):
             self._offset += 1
             return tree.Everything()
-        words = _ONE_WORD.findall(self._expect(_JOINED_WORDS, "a word or a condition")[0])
+        nodes = self._joined_words(fields)
         while self._dialect == 1 and self._peek() and _PLAIN_WORD.match(self._text, self._offset):
-            words += _ONE_WORD.findall(self._expect(_JOINED_WORDS, "a word")[0])
-            if len(words) > TERMS_MAX:
-                break
-        self._count(len(words) - 1)
-        return _combine(tree.And, [self._word(fields, word) for word in words])
+            self._count(1)
+            nodes += self._joined_words(fields)
+        return _combine(tree.And, nodes)
 
-    def _word(self, fields: Names, raw: bytes) -> Node | None:
-        pattern = self._pattern(lowercase(raw), b"*")
-        if isinstance(pattern, bytes) and pattern in self._stopwords:
-            return None
-        return tree.Word(fields, pattern, is_stemmed=True)
+    def _joined_words(self, fields: Names) -> list[Node | None]:
+        text = lowercase(self._expect(_JOINED_WORDS, "a word or a condition")[0])
+        words = _ONE_WORD.findall(text)
+        self._count(len(words) - 1)
+        nodes: list[Node | None] = []
+        for word in words:
+            pattern = self._pattern(word, b"*")
+            if not isinstance(pattern, bytes) or pattern not in self._stopwords:
+                nodes.append(tree.Word(fields, pattern, is_stemmed=True))
+            elif self._keeps_stopwords or b"." in text:
+                nodes.append(tree.Stopword(fields, pattern))
+        return nodes
 
     def _phrase(self, fields: Names, text: bytes, is_stemmed: bool) -> Node | None:
-        words = split_words(text, self._stopwords) if text else [b""]
+        words = split_words(text) if text else [b""]
         self._count(len(words))
+        names = b" ".join(part for part in text.split() if b"." in part.strip(b"."))
+        required = self._stopwords.intersection(
+            words if self._keeps_stopwords else split_words(names)
+        )
+        nodes: list[Node | None] = [tree.Stopword(fields, word) for word in sorted(required)]
+        words = [word for word in words if word not in self._stopwords]
         if len(words) > 1:
-            return tree.Phrase([tree.Word(fields, word) for word in words])
-        return tree.Word(fields, words[0], is_stemmed) if words else None
+            nodes.append(tree.Phrase([tree.Word(fields, word) for word in words]))
+        elif words:
+            nodes.append(tree.Word(fields, words[0], is_stemmed))
+        return _combine(tree.And, nodes)
 
     def _wildcard(self, raw: bytes) -> bytes | tree.Wildcard:
         """Parse the content of w'...', where the query may ask for a parameter as the pattern."""

@@ -65,6 +65,14 @@ class Word(Node):
 
 
 @dataclass(slots=True)
+class Stopword(Node):
+    """Must occur in one of the fields, and has neither a position nor a score."""
+
+    fields: Names
+    word: bytes
+
+
+@dataclass(slots=True)
 class Phrase(Node):
     words: list[Word]
 

@@ -28,10 +28,11 @@ def unescape(text: bytes) -> bytes:
     return b"".join(_ESCAPE.split(text)) if 92 in text else text
 
 
-def split_words(text: bytes, stopwords: frozenset[bytes]) -> list[bytes]:
+def split_words(text: bytes) -> list[bytes]:
     text = lowercase(text)
-    words = map(unescape, _WORD.findall(text)) if 92 in text else text.translate(_SPACES).split()
-    return [word for word in words if word not in stopwords]
+    return (
+        list(map(unescape, _WORD.findall(text))) if 92 in text else text.translate(_SPACES).split()
+    )
 
 
 def stopwords_of(schema: Schema) -> frozenset[bytes]:

@@ -1,11 +1,12 @@
 """TEXT fields: the words of each document, and the documents and frequencies of each word."""
 
 from array import array
-from collections import Counter
+from collections import Counter, defaultdict
 from functools import cache
 from typing import Any, Final
 
 import numpy as np
+from pyroaring import BitMap
 from Stemmer import Stemmer
 
 from respkv.json.budget import Budget
@@ -25,7 +26,8 @@ from respkv.search.index.structures.postings import Postings
 from respkv.search.query.words import lowercase, split_words, stopwords_of
 from respkv.search.schema import Field, Schema
 
-Parsed = tuple[bytes, list[list[bytes]], Counter[bytes]]  # first value, words by value, frequencies
+# The value to sort by, the words of each value, their frequencies, and the stopwords.
+Parsed = tuple[bytes, list[list[bytes]], Counter[bytes], frozenset[bytes]]
 _STEMMED_BYTES_MAX: Final = 128
 _SORT_PREFIX_BYTES: Final = 7
 
@@ -50,6 +52,7 @@ class TextIndex(FieldIndex[Parsed]):
         super().__init__(field, schema, memory)
         self._language = schema.language
         self._stopwords = stopwords_of(schema)
+        self.by_stopword = defaultdict[bytes, BitMap](BitMap)
         self.terms = Dictionary(memory)
         self.postings = Postings(memory)
         # `repeats[bit]` has the documents in which that bit of (frequency - 1) is set.
@@ -66,19 +69,24 @@ class TextIndex(FieldIndex[Parsed]):
     def parse(self, values: list[Any]) -> Parsed:
         strings = as_strings(values)
         empty = [b""] if "INDEXEMPTY" in self.field.flags else []
-        texts = [split_words(string, self._stopwords) if string else empty for string in strings]
+        texts = [split_words(string) if string else empty for string in strings]
         frequencies = Counter[bytes]()
         for words in texts:
             frequencies.update(words)
         check_count(len(frequencies))
-        return self._sort_value(strings), texts, frequencies
+        stopwords = self._stopwords.intersection(frequencies)
+        for word in stopwords:
+            frequencies.pop(word)
+        return self._sort_value(strings), texts, frequencies, stopwords
 
     def _sort_value(self, strings: list[bytes]) -> bytes:
         first = strings[0] if strings else b""
         return first if "UNF" in self.field.flags else lowercase(first)
 
     def add(self, document: int, parsed: Parsed) -> None:
-        sort_value, texts, frequencies = parsed
+        sort_value, texts, frequencies, stopwords = parsed
+        for word in stopwords:
+            self.by_stopword[word].add(document)
         terms = {}
         for word, frequency in frequencies.items():
             term = terms[word] = self.terms.find(word) or self._add_term(word)
@@ -88,7 +96,7 @@ class TextIndex(FieldIndex[Parsed]):
                     postings.add(term, document)
         sequence = array("I")
         for words in texts:
-            sequence.extend(map(terms.__getitem__, words))
+            sequence.extend(filter(None, map(terms.get, words)))
             sequence.append(0)
         self.sequences.set(document, sequence.tobytes())
         self.lengths.set(document, len(sequence) - len(texts))
@@ -101,6 +109,8 @@ class TextIndex(FieldIndex[Parsed]):
             self._sort_prefixes.set(document, int.from_bytes(prefix))
 
     def remove(self, document: int) -> None:
+        for documents in self.by_stopword.values():
+            documents.discard(document)
         sequence = array("I", self.sequences.get(document))
         for term, frequency in Counter(filter(None, sequence)).items():
             if frequency > 1:
