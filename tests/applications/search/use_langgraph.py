@@ -67,6 +67,12 @@ def check_store(url):
         assert store.list_namespaces(suffix=("user-1",)) == [SHELF]
         store.delete(SHELF, "n-1")
         assert store.get(SHELF, "n-1") is None
+        for parent, key in (((), "profile"), (("users",), "settings")):
+            for name in ("bob", "will"):  # "will" is a stopword
+                assert store.get((*parent, name), key) is None
+                store.put((*parent, name), key, {"name": name})
+            for name in ("bob", "will"):
+                assert store.get((*parent, name), key).value == {"name": name}
 
 
 async def check_asyncio(url):
