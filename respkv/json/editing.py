@@ -51,7 +51,7 @@ class Editor:
         self._document = document
         self._holder = document.holder()
         self.tree: Any = self._holder[0]
-        budget = budget or Budget()
+        self.budget = budget = budget or Budget()
         self.matches: dict[Location, Any] = dict(path.matches(self.tree, budget))
         budget.charge(CHANGE_WORK * len(self.matches))
 
@@ -68,6 +68,9 @@ class Editor:
         check_depth(text, max([len(location) for location in locations], default=0))
         if self._document.size + len(locations) * len(text) - freed_bytes > BYTES_MAX:
             raise CommandError(TOO_LARGE)
+        if len(locations) > 1:  # each gets a copy
+            values = len(text) - len(text.translate(None, b",[{"))
+            self.budget.charge((len(locations) - 1) * (len(text) + 25 * values) // 100)
 
     def put(self, location: Location, value: Any) -> None:
         """Replace a value, or add a member to an object."""

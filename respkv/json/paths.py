@@ -22,8 +22,10 @@ Match = tuple[Location, Any]
 
 NAME: Final = r"""[^\x00-\x20.\[\]()*?'",]+"""
 _PLAIN_STEP: Final = re.compile(
-    rf"""\.({NAME})|\.\*|\.?\[(?:\*|(0|-?[1-9][0-9]{{0,14}})|"([^"\\]*)"|'([^'\\]*)')\]"""
+    rf"\.({NAME})|\.\*|\.?\[ *(?:\*|(0|-?[1-9][0-9]{{0,14}})"
+    r"""|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)') *\]"""
 )
+_ESCAPES: Final = re.compile(r"(?:\\u[0-9a-fA-F]{4})+|\\.")
 
 
 class Path:
@@ -183,10 +185,19 @@ def _parse_plain(text: bytes) -> Path | None:
     while step := _PLAIN_STEP.match(jsonpath, at):
         if step[2]:
             steps.append(int(step[2]))
+        elif step.lastindex in (3, 4):
+            try:
+                steps.append(_ESCAPES.sub(_unescaped, step[3] or step[4] or ""))
+            except CommandError:
+                return None
         else:
-            steps.append(step[step.lastindex] if step.lastindex else None)
+            steps.append(step[1])
         at = step.end()
     return PlainPath(decoded, steps) if at == len(jsonpath) else None
+
+
+def _unescaped(escape: re.Match[str]) -> str:
+    return "'" if escape[0] == "\\'" else str(parse_json(b'"%b"' % escape[0].encode()))
 
 
 @lru_cache(maxsize=128)

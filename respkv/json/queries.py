@@ -7,20 +7,26 @@ from typing import Any, Final
 
 import regex
 from jsonpath import JSONPath, JSONPathEnvironment, JSONPathError, JSONPathMatch, NodeList, Parser
+from jsonpath.filter import IntegerLiteral, RelativeFilterQuery
 from jsonpath.function_extensions import ExpressionType, FilterFunction
 from jsonpath.segments import JSONPathRecursiveDescentSegment
 
 from respkv.errors import CommandError, quoted
-from respkv.json.budget import Budget
+from respkv.json.budget import TOO_MUCH_WORK, Budget
 from respkv.keyspace.types.document import print_json
 
 PATTERN_CHARACTERS_MAX: Final = 500
 PATTERN_REPEATS_MAX: Final = 1_000
+# The length of a pattern with a repeat, times that of the string. The library checks its timeout
+# only every few hundred steps, and one step can scan the whole string.
+PATTERN_SCAN_MAX: Final = 1_000_000
 
 PATTERN_TOO_LARGE: Final = (
     b"ERR a regular expression may have 500 characters and 1,000 counted repeats, and no lookaround"
+    b" (each `)+` doubles the count)"
 )
 _STRING: Final = r""""(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'"""
+_NAME_IN_FILTER: Final = r"""[^\x00-\x20.\[\]()*?'",=!<>&|+/%]+"""
 _REPEAT: Final = re.compile(r"(\)?)\{(\d+)")
 _UNSUPPORTED_GROUP: Final = re.compile(r"(?<!\\)(?:\\\\)*\(\?(?![ims-]*[:)]|P?<\w)")
 
@@ -42,7 +48,7 @@ class Query:
 
     def matches(self, tree: Any, budget: Budget) -> list[tuple[tuple[Any, ...], Any]]:
         """Return the location and the value of each match, or raise CommandError."""
-        _environment.charge = budget.charge
+        _environment.budget = budget
         _environment.patterns.clear()
         try:
             found = self._path.finditer(tree, filter_context={"root": tree})
@@ -59,18 +65,19 @@ def _invalid(text: str, reason: str) -> CommandError:
 
 
 def _with_quoted_names(text: str, name: str) -> str:
-    """Put the names outside brackets into quotes, since Redis allows more characters in them."""
+    """Put the names that follow a dot into quotes, since Redis allows more characters in them."""
     parts, depth, at = [], 0, 0
-    token, dotted = re.compile(_STRING + "|.", re.DOTALL), re.compile(rf"(\.\.?)({name}|(?=\[))")
-    while found := (not depth and dotted.match(text, at)) or token.match(text, at):
-        if found.re is dotted:
+    token = re.compile(_STRING + r"|\d+\.\d+|.", re.DOTALL)
+    outer, inner = [re.compile(rf"(\.\.?)({each}|(?=\[))") for each in (name, _NAME_IN_FILTER)]
+    while found := (inner if depth else outer).match(text, at) or token.match(text, at):
+        if found.re is not token:
             parts.append(".." if found[1] == ".." else "")
             parts.append(print_json([found[2]]).decode() if found[2] else "")
         else:
             if at and not depth and found[0] not in "[.* \t\r\n":
                 raise ValueError(f'unexpected {found[0]!r}; write an unusual name as ["name"]')
             depth += (found[0] == "[") - (found[0] == "]")
-            parts.append(found[0])
+            parts.append(", " if found[0] == "," else found[0])  # the library misreads `[1,:]`
         at = found.end()
     if text.endswith("."):
         raise ValueError("a name must follow the dot")
@@ -83,7 +90,7 @@ class _Node(JSONPathMatch):
     __slots__ = ()
 
     def __init__(self, context: Any, value: object, parts: tuple[Any, ...]) -> None:
-        _environment.charge(2 + len(parts) // 4)
+        _environment.budget.charge(2 + len(parts) // 4)
         self._filter_context, self.root = context, context["root"]
         self.obj, self.parts = value, parts
 
@@ -102,7 +109,7 @@ class _BoundedPath(JSONPath):
                 break
             if isinstance(segment, JSONPathRecursiveDescentSegment):
                 nodes = _with_descendants(nodes)
-            _environment.charge(len(nodes) * len(segment.selectors))
+            _environment.budget.charge(len(nodes) * len(segment.selectors))
             nodes = [
                 found
                 for node in nodes
@@ -120,7 +127,7 @@ def _with_descendants(nodes: list[JSONPathMatch]) -> list[JSONPathMatch]:
         node = pending.pop()
         if isinstance(node.obj, (dict, list)):
             found.append(node)
-            _environment.charge(len(node.obj) // 8)
+            _environment.budget.charge(len(node.obj) // 8)
             items: Any = node.obj.items() if isinstance(node.obj, dict) else enumerate(node.obj)
             below = [
                 node.new_child(each, at) for at, each in items if isinstance(each, (dict, list))
@@ -129,18 +136,33 @@ def _with_descendants(nodes: list[JSONPathMatch]) -> list[JSONPathMatch]:
     return found
 
 
+class _RelativeQuery(RelativeFilterQuery):
+    """The library evaluates `@` on a scalar to its value, so `false` would not exist."""
+
+    def evaluate(self, context: Any) -> NodeList:
+        return NodeList(self.path.finditer(context.current, filter_context=context.extra_context))
+
+
 class _Parser(Parser):
     def parse_absolute_query(self, stream: Any) -> Any:
         return self._bounded(super().parse_absolute_query(stream))
 
     def parse_relative_query(self, stream: Any) -> Any:
-        return self._bounded(super().parse_relative_query(stream))
+        return _RelativeQuery(self._bounded(super().parse_relative_query(stream)).path)
+
+    def parse_integer_literal(self, stream: Any) -> Any:
+        if "e" in stream.current().value.lower():
+            return super().parse_integer_literal(stream)
+        return IntegerLiteral(value=int(stream.next().value))  # the library rounds it to a float
 
     def parse_singular_query_selector(self, stream: Any) -> Any:
         raise ValueError("a name in brackets needs quotes")
 
     def parse_regex(self, stream: Any) -> Any:
         raise ValueError("write a regular expression as a string")
+
+    def _decode_string_literal(self, token: Any) -> str:
+        return super()._decode_string_literal(token).encode().decode()  # refuses lone surrogates
 
     def _bounded(self, query: Any) -> Any:
         query.path = _BoundedPath(env=self.env, segments=query.path.segments)
@@ -161,14 +183,19 @@ class _PatternFunction(FilterFunction):
             return False
         if pattern not in _environment.patterns:
             _environment.patterns[pattern] = _compile_pattern(pattern)
-        run, microseconds = getattr(_environment.patterns[pattern], self._method), 8
-        _environment.charge(len(value) // 100)
+        budget, scan = _environment.budget, len(pattern) * len(value)
+        if scan > PATTERN_SCAN_MAX and any(repeat in pattern for repeat in "*+{"):
+            raise CommandError(TOO_MUCH_WORK)
+        run, microseconds = getattr(_environment.patterns[pattern], self._method), 8 + scan // 100
         while True:  # each attempt pays for all the time that it may take
-            _environment.charge(microseconds)
+            budget.charge(microseconds)
             try:
                 return run(value, timeout=microseconds / 1e6) is not None
             except TimeoutError:
+                budget.charge(min(scan, PATTERN_SCAN_MAX) // 10)  # for noticing the timeout late
                 microseconds *= 3
+            except MemoryError:  # the library's own limit on backtracking
+                raise CommandError(TOO_MUCH_WORK) from None
 
 
 def _compile_pattern(pattern: str) -> Any:
@@ -177,10 +204,11 @@ def _compile_pattern(pattern: str) -> Any:
         raise CommandError(PATTERN_TOO_LARGE)
     counts = [(of_group, max(1, int(count))) for of_group, count in _REPEAT.findall(pattern)]
     repeats = prod([count + 1 for of_group, count in counts if of_group])
+    repeats <<= pattern.count(")+")  # unrolled like `{1,}`
     repeats *= max([count for of_group, count in counts if not of_group], default=1)
     if repeats > PATTERN_REPEATS_MAX:
         raise CommandError(PATTERN_TOO_LARGE)
-    _environment.charge(100 + len(pattern) * (20 + repeats // 2))
+    _environment.budget.charge(100 + len(pattern) * (20 + repeats // 2))
     try:
         return regex.compile(pattern, cache_pattern=False)
     except (regex.error, ValueError, OverflowError) as error:
@@ -196,7 +224,7 @@ class _Environment(JSONPathEnvironment):
 
     def __init__(self) -> None:
         super().__init__(filter_caching=False)
-        self.charge = Budget().charge  # of the running query
+        self.budget = Budget()  # of the running query
         self.patterns: dict[str, Any] = {}
         standard = {name: self.function_extensions[name] for name in ("length", "count", "value")}
         self.function_extensions = standard | {
@@ -205,13 +233,13 @@ class _Environment(JSONPathEnvironment):
         }
 
     def is_truthy(self, obj: object) -> bool:
-        self.charge(1)
+        self.budget.charge(1)
         return super().is_truthy(obj)
 
     def compare(self, left: object, operator: str, right: object) -> bool:
         if operator == "=~":
             return bool(self.function_extensions["search"](left, right))
-        self.charge(1 + _comparison_work(left) + _comparison_work(right))
+        self.budget.charge(1 + _comparison_work(left) + _comparison_work(right))
         return super().compare(left, operator, right)
 
 

@@ -45,10 +45,13 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
 def get_many(keyspace: Keyspace, argv: Argv) -> Reply:
     path, budget = compile_path(argv[-1]), Budget(len(argv))
     texts: dict[bytes, bytes] = {}
+    excess = 0  # over the sizes of the documents, since matches can overlap
     for key in argv[1:-1]:
         value = keyspace.lookup(key)
         if isinstance(value, Document) and key not in texts:
             texts[key] = _selected(value, path, path.is_legacy, budget)
+            excess += len(texts[key]) - value.size
+            check_reply_size(excess)
     return [texts.get(key) or None for key in argv[1:-1]]
 
 

@@ -28,6 +28,8 @@ class _Update(Editor):
         self._keyspace, self._argv = keyspace, argv
         self.targets = {at: value for at, value in self.matches.items() if type(value) in types}
         if self.path.is_legacy and not self.targets:
+            if float in types:  # worded as in Redis
+                raise self.path.error("does not exist or does not contains a number")
             article = "an" if list in types else "a"
             raise self.path.error(
                 f"does not exist or not {article} {TYPE_NAMES[types[0]].decode()}"
@@ -62,7 +64,7 @@ def _power(base: float, exponent: float) -> float:
     context = Context(prec=40, Emax=400, Emin=-400)
     result = context.power(context.create_decimal(base), Decimal(exponent)) if exponent else 1
     is_integer = type(base) is type(exponent) is int and exponent >= 0
-    return int(result) if is_integer else float(result)
+    return base**exponent if is_integer else float(result)  # `power` has refused a huge result
 
 
 _OPERATIONS: Final = {b"JSON.NUMINCRBY": add, b"JSON.NUMMULTBY": mul, b"JSON.NUMPOWBY": _power}

@@ -6,7 +6,7 @@ from respkv.commands.table import DENYOOM, Argv
 from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.json.budget import Budget
 from respkv.json.declarations import report, write_command, written_path
-from respkv.json.editing import Editor, find_document, require_document, size_of
+from respkv.json.editing import CHANGE_WORK, Editor, find_document, require_document, size_of
 from respkv.json.paths import Location, Path, logged_path
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
@@ -45,7 +45,8 @@ def set_values(keyspace: Keyspace, argv: Argv) -> Reply:
         raise WrongArity(b"json.mset")
     changed: dict[bytes, Document] = {}  # copies, so that an error changes nothing
     budget = Budget(len(argv) // 3)
-    for at in range(1, len(argv), 3):
+    # One key after the other, since large documents would evict each other's trees.
+    for at in sorted(range(1, len(argv), 3), key=argv.__getitem__):
         key, path, text = argv[at], logged_path(argv[at + 1]), canonical(argv[at + 2])
         document = changed.get(key) or find_document(keyspace, key)
         if document is None or path.is_root:
@@ -57,8 +58,8 @@ def set_values(keyspace: Keyspace, argv: Argv) -> Reply:
         _set_inside(editor, path, text)
         if not editor.has_changed:
             raise path.error("does not exist")
-    for key, stored in changed.items():
-        _store(keyspace, key, stored, b"json.mset")
+    for key in dict.fromkeys(argv[1::3]):
+        _store(keyspace, key, changed[key], b"json.mset")
     return OK
 
 
@@ -71,6 +72,8 @@ def merge(keyspace: Keyspace, argv: Argv) -> Reply:
     editor = Editor(document, path)
     locations = editor.outermost() or _new_member(editor, path, text)
     editor.check_room(locations, text)
+    if len(locations) > 1 and text.startswith(b"{"):
+        editor.budget.charge((len(locations) - 1) * text.count(b'":') * CHANGE_WORK)
     for location in locations:
         if text != b"null" or not (location and isinstance(location[-1], str)):
             _merge(editor, location, editor.matches.get(location), parse_json(text))

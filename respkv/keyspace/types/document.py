@@ -4,6 +4,7 @@ The text is replicated state, so nothing here may depend on the machine. That in
 which RESPKV.ONCE stores. The commands are in the package `respkv.json`.
 """
 
+import sys
 from array import array
 from collections.abc import Sequence
 from itertools import accumulate
@@ -33,6 +34,7 @@ _EXAMPLE: Final = (
     b"[1e16,1000000000000000.0,0.00001,1e-6,-0.0,0,1.1,5e-324,19933688932870350000,"
     b'"\xc3\xa9/\\u001f\x7f\\b"]',
 )
+_DIGITS_MAX: Final = 4300  # of an integer that msgspec accepts
 _NESTING: Final = bytes.maketrans(b"[{]}", b"\1\1\xff\xff")
 _NOT_STRUCTURE: Final = bytes(range(256)).translate(None, b'[{]}"')
 _codec: Final[list[Any]] = []  # decode and encode
@@ -41,6 +43,8 @@ _codec: Final[list[Any]] = []  # decode and encode
 def _load_codec() -> None:
     from msgspec.json import Decoder, Encoder  # only users of JSON pay for the import
 
+    if 0 < sys.get_int_max_str_digits() < _DIGITS_MAX:  # the environment can lower it
+        sys.set_int_max_str_digits(_DIGITS_MAX)
     decode, encode = Decoder().decode, Encoder().encode
     if encode(decode(_EXAMPLE[0])) != _EXAMPLE[1]:
         raise InvariantViolation("this msgspec prints JSON differently: install version 0.23")
@@ -116,6 +120,7 @@ class Document(Container):
         """Record a change to the tree that makes its text this much longer."""
         self.size += growth
         self._text = b""
+        _parsed.use(self)  # with its new size
 
     def drop_tree(self) -> None:
         """Keep only the text."""

@@ -1,0 +1,84 @@
+"""Unusual names and values in paths, and calls that multiply their work or memory."""
+
+import json
+import tracemalloc
+
+import pytest
+
+from respkv.json.editing import Editor
+from respkv.json.paths import ROOT
+from respkv.keyspace.types.document import PARSED_BYTES_MAX, Document
+from tests.harness.client import InlineClient
+
+
+@pytest.fixture
+def client(server):
+    with InlineClient(server) as client:
+        yield client
+
+
+def store(client, value, key="doc"):
+    assert client.call("JSON.SET", key, "$", json.dumps(value)) == b"OK"
+
+
+def test_a_filter_distinguishes_large_integers(client):
+    store(client, [2**53, 2**53 + 1])
+    assert client(f"JSON.DEL doc $[?(@=={2**53 + 1})]") == 1
+    assert client("JSON.GET doc") == b"[%d]" % 2**53
+
+
+def test_a_filter_accepts_unusual_names(client):
+    for name in ("2fa", "1", "$id", "@type", "a:b", "a-b", "in"):
+        store(client, [{name: {name: 1.5}}, {name: {name: 1}}])
+        assert client(f"JSON.GET doc $[?(@.{name}.{name}>1.25)].{name}.{name}") == b"[1.5]"
+
+
+def test_every_scalar_exists(client):
+    store(client, [False, 0, "", None])
+    for test in ("@", "count(@)==1", "value(@)==@"):
+        assert client(f"JSON.GET doc $[?({test})]") == b'[false,0,"",null]'
+
+
+def test_a_name_with_escapes_adds_a_member(client):
+    names = ["é", "😀", 'a"b', "a\\u0041", "a\nb", ""]
+    store(client, {})
+    for quoted in (*map(json.dumps, names), r" 'it\'s' "):
+        assert client.call("JSON.SET", "doc", f"$[{quoted}]", "1") == b"OK"
+    assert list(json.loads(client("JSON.GET doc"))) == [*names, "it's"]
+
+
+def test_only_a_pattern_without_repeats_may_search_a_long_string(client):
+    store(client, ["ab" * 500_000 + "c"])
+    assert "too much work" in client.call("JSON.STRLEN", "doc", '$[?(@=~"[ab]*[cd]")]')
+    assert client.call("JSON.STRLEN", "doc", '$[?(@=~"bc")]') == [1_000_001]
+
+
+def test_copies_of_a_value_count_as_work(client):
+    store(client, [0] * 1000)
+    for call in (
+        ["JSON.MERGE", "doc", "$[*]", json.dumps(dict.fromkeys(range(500), 1))],
+        ["JSON.SET", "doc", "$[*]", json.dumps([[]] * 2000)],
+        ["JSON.MSET", *["doc", "$[*]", json.dumps("a" * 10_000)] * 10],
+    ):
+        assert "too much work" in client.call(*call)
+    assert json.loads(client("JSON.GET doc")) == [0] * 1000
+
+
+def test_overlapping_matches_are_limited_across_keys(client):
+    for key in "abc":
+        store(client, ["a" * 100_000], key)
+    assert "64 MiB" in client(f"JSON.MGET a b c $[{'0,' * 230}0]")
+
+
+def test_documents_that_grow_do_not_all_stay_parsed():
+    documents = [Document(b"{}") for _ in range(48)]
+    tracemalloc.start()
+    try:
+        for document in documents:
+            Editor(document, ROOT).put(("a",), "a" * (1 << 20))
+            document.dump()
+        only_trees = tracemalloc.Filter(True, __file__)
+        traces = tracemalloc.take_snapshot().filter_traces([only_trees]).traces
+    finally:
+        tracemalloc.stop()
+    assert sum(trace.size for trace in traces) < 1.5 * PARSED_BYTES_MAX
