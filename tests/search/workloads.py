@@ -1,0 +1,164 @@
+"""What the clients of the search simulation send, and how they check the replies."""
+
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import Any
+
+from respkv.errors import CommandError
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
+from tests.search.model.changes import KINDS, encoded, random_change
+from tests.search.model.documents import KEYS, random_definition
+from tests.search.model.searches import NO_INDEX, Search
+from tests.simulation.model.connection import SimulatedConnection
+from tests.simulation.workloads.clients import SimulatedClient
+from tests.simulation.workloads.keys import Call
+
+NO_EXTRA = "ERR this node lacks the extra"
+_REFUSALS = (NO_EXTRA, "TRYAGAIN this node is still indexing")
+COUNTER = "counter"  # a hash, and its index
+_CREATE_COUNTER = f"FT.CREATE {COUNTER} PREFIX 1 {COUNTER} SCHEMA n NUMERIC".split()
+_CREATIONS = "creations"  # a key that lets WATCH notice FT.CREATE
+_IN_SCRIPT = ["EVAL", "return redis.pcall(unpack(ARGV))", 0]
+# Both keep the counter and its index.
+_SAVE_COUNTER = f"COPY {COUNTER} {COUNTER} DB 1 REPLACE".split()
+_SWAP = [_SAVE_COUNTER, ["SWAPDB", 0, 1]]
+_FLUSH = [_SAVE_COUNTER, ["FLUSHDB"], ["SWAPDB", 0, 1], _CREATE_COUNTER]
+
+
+def call_of(
+    commands: list[list[Any]], done: Callable[[Any], object] = id, db: int = 0, fails_with: str = ""
+) -> Call:
+    """Return one command, or a transaction of several. `done` gets the reply."""
+
+    def submit(connection: SimulatedConnection) -> None:
+        if len(commands) == 1:
+            connection.command(db, *encoded(commands[0]))
+        else:
+            connection.transaction(db, list(map(encoded, commands)))
+
+    call = Call("search", b"", None, submit, lambda _, operation: done(_plain(operation.result)))
+    call.fails_with = fails_with.encode()
+    return call
+
+
+def _plain(reply: Any) -> Any:
+    return Exception(reply.text.decode()) if isinstance(reply, CommandError) else reply
+
+
+class Changes:
+    """Changes documents and definitions, and ignores the outcome."""
+
+    def __init__(self, rng: Random) -> None:
+        self._rng = rng
+
+    def burst(self, client: SimulatedClient) -> list[Call]:
+        return [self._next() for _ in range(self._rng.randint(1, 8))]
+
+    def create(self, kind: str, *before: list[str]) -> Call:
+        return call_of([*before, ["INCR", _CREATIONS], random_definition(self._rng, kind)])
+
+    def _next(self) -> Call:
+        rng = self._rng
+        roll, kind, db = rng.randrange(200), rng.choice(KINDS), int(rng.random() < 0.15)
+        once = ["RESPKV.ONCE", rng.getrandbits(60), 1]
+        wrapper = rng.choice(([], [], [], _IN_SCRIPT, once))
+        if roll < 2:
+            return call_of(rng.choice((_SWAP, _SWAP, _FLUSH)))
+        if roll < 4:
+            return call_of([[*wrapper, "FT.DROPINDEX", kind, *["DD"] * (roll % 2)]])
+        if roll < 6:
+            return self.create(kind, ["FT.DROPINDEX", kind])
+        if roll < 22:
+            return self.create(kind)
+        if roll < 45:
+            return call_of([random_change(rng) for _ in range(3)], db=db)
+        return call_of([wrapper + random_change(rng)], db=db)
+
+
+class Scans:
+    """Compares searches with full scans of the same state."""
+
+    def __init__(self, world: World, rng: Random) -> None:
+        self._world = world
+        self._rng = rng
+
+    def burst(self, client: SimulatedClient) -> list[Call]:
+        rng = self._rng
+        if rng.random() < 0.25:
+            return self.between_scans(rng.choice(KINDS), "searches between equal scans")
+        search = Search(rng, rng.choice(KINDS))
+        changes = [random_change(rng) for _ in range(rng.choice((0, 0, 0, 2)))]
+        argv = _IN_SCRIPT * (rng.random() < 0.15) + search.argv
+
+        def done(replies: Any) -> None:
+            if isinstance(replies, list):
+                reply, *scanned = replies[len(changes) :]
+                self._compare(search, reply, scanned, "searches in transactions")
+
+        return [call_of([*changes, argv, *search.scan], done)]
+
+    def between_scans(self, kind: str, counter: str) -> list[Call]:
+        """Send a search by itself. WATCH rules out writes around it, and equal scans expiry."""
+        search = Search(self._rng, kind)
+        replies: list[Any] = []
+
+        def done(scanned: Any) -> None:
+            is_complete = isinstance(scanned, list) and len(replies) == len(scanned) + 2
+            if is_complete and list(map(str, replies[1:-1])) == list(map(str, scanned)):
+                self._compare(search, replies[-1], scanned, counter)
+
+        return [
+            call_of([["WATCH", _CREATIONS, *KEYS]], replies.append),
+            *[call_of([read], replies.append, fails_with="WRONGTYPE") for read in search.scan],
+            call_of([search.argv], replies.append, fails_with=NO_INDEX),
+            call_of(search.scan, done),
+        ]
+
+    def _compare(self, search: Search, reply: Any, scanned: list[Any], counter: str) -> None:
+        if isinstance(reply, Exception) and str(reply).startswith(_REFUSALS):
+            self._world.count("searches refused")
+        else:
+            self._world.count("documents found", search.check(reply, scanned))
+            self._world.count(counter, isinstance(reply, list))
+
+
+class Counter:
+    """Increments a document, and searches for at least the highest value that any client has seen.
+
+    Each increment also stores a unique token. If a search has shown an uncommitted increment,
+    that value later appears with another token.
+    """
+
+    def __init__(self, world: World, rng: Random) -> None:
+        self._world = world
+        self._rng = rng
+        self._highest = 0
+        self._tokens: dict[int, bytes] = {}
+
+    def burst(self, client: SimulatedClient) -> list[Call]:
+        return [self._next() for _ in range(self._rng.randint(1, 2))]
+
+    def _next(self) -> Call:
+        if self._highest and self._rng.random() < 0.6:
+            argv = ["FT.SEARCH", COUNTER, f"@n:[{self._highest} +inf]", "RETURN", 2, "n", "token"]
+            return call_of([argv], partial(self._found, self._highest), fails_with=NO_INDEX)
+        token = b"%d" % self._rng.getrandbits(60)
+        commands = [["HINCRBY", COUNTER, "n", 1], ["HSET", COUNTER, "token", token]]
+        if not self._highest:
+            commands.append(_CREATE_COUNTER)
+        elif self._rng.random() < 0.5:  # makes the leader run it before it is committed
+            commands.append([*_IN_SCRIPT, "PING"])
+        return call_of(commands, lambda replies: self._seen(replies[0], token))
+
+    def _found(self, lowest: int, reply: Any) -> None:
+        if not isinstance(reply, list) or reply[0] != 1 or int(reply[2][1]) < lowest:
+            raise Violation(f"a search misses the acknowledged increment {lowest}: {reply}")
+        self._world.count("searches for the last write")
+        self._seen(int(reply[2][1]), reply[2][3])
+
+    def _seen(self, value: int, token: bytes) -> None:
+        self._highest = max(self._highest, value)
+        if self._tokens.setdefault(value, token) != token:
+            raise Violation(f"an uncommitted increment to {value} was visible")
