@@ -124,7 +124,7 @@ class Documents:
                 reason = (
                     error.text.decode(errors="replace")
                     if isinstance(error, CommandError)
-                    else error
+                    else str(error)  # the error itself would form a cycle with this frame
                 )
                 raise NotIndexable(f"{index.field.kind} field {quoted(name)}: {reason}") from None
         return parsed
