@@ -5,6 +5,7 @@ from functools import partial
 from tests.planted_bugs.bug import PlantedBug
 
 _simulated = partial(PlantedBug, simulation="tests search")
+_modelled = partial(PlantedBug, test="tests/search/test_model.py")
 
 BUGS = [
     _simulated(
@@ -83,5 +84,67 @@ BUGS = [
         "search: a JSON write with a query is not logged",
         "json/declarations.py",
         [("return run_logged(keyspace, logged)", "return self._handler(keyspace, logged)")],
+    ),
+    _simulated(
+        "search: a redefined index keeps its schema",
+        "search/indexer.py",
+        [("by_name.get(name) is not local.arguments", "by_name.get(name) is None")],
+    ),
+    _simulated(
+        "search: a discarded keyspace keeps its index",
+        "search/indexer.py",
+        [
+            (
+                "return keyspace.touched is",
+                "return keyspace is not self._keyspace or keyspace.touched is",
+            )
+        ],
+    ),
+    _simulated(
+        "search: replicas run the searches of a transaction",
+        "search/commands.py",
+        [("READONLY | HOST_DEPENDENT | INDEXED", "READONLY | INDEXED")],
+    ),
+    _simulated(
+        "search: a rejected document keeps files alive",
+        "search/index/documents.py",
+        [("else str(error)", "else error")],
+    ),
+    _modelled(
+        "search: an overwritten tag keeps its postings",
+        "search/index/fields/tag.py",
+        [
+            (
+                "for term in terms:\n            self.postings.remove",
+                "for term in terms[:1]:\n            self.postings.remove",
+            )
+        ],
+    ),
+    _modelled(
+        "search: removed text still counts in scores",
+        "search/index/fields/text.py",
+        [("self.total_length -= self.lengths.values.item(document)", "pass")],
+    ),
+    _modelled(
+        "search: a rejected document keeps its old values",
+        "search/index/documents.py",
+        [
+            (
+                "self.remove(key)\n            self.failures.add",
+                "self.failures.discard(key)\n            self.failures.add",
+            )
+        ],
+    ),
+    PlantedBug(
+        "json: a change has no event",
+        "json/declarations.py",
+        [("if editor.has_changed:", "if False:")],
+        test="tests/feed/test_mirror.py",
+    ),
+    PlantedBug(
+        "json: a change of the same size keeps the old text",
+        "keyspace/types/document.py",
+        [('self._text = b""', 'self._text = b"" if growth else self._text')],
+        test="tests/json/test_commands.py::test_replies_and_effects",
     ),
 ]

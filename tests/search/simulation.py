@@ -21,7 +21,7 @@ from tests.harness.long_threshold import lowered_threshold
 from tests.search.model.changes import KINDS
 from tests.search.workloads import NO_EXTRA, Changes, Counter, Scans
 from tests.simulation.data import DataClient
-from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds
 from tests.simulation.workloads.clients import SimulatedClient
@@ -64,11 +64,13 @@ class SearchingCluster(Cluster):
         self.expected_errors.add(NO_EXTRA.encode())
         self.faults.cuts_after_runs = rng.choice((0, 5))
         self.faults.late_confirmations = rng.choice((0, 20))
+        self.faults.saves = rng.choice((0, 200))  # followers that lag then need a snapshot
+        self.faults.shortages *= 4
         self.workload.late_chunks = 20
         self._changes, self._scans = Changes(rng), Scans(self.world, rng)
-        readers = [self._scans, Counter(self.world, rng)] * 3
+        readers = [self._scans, Counter(self.world, rng)] * 2
         self.clients = [SimulatedClient(self, *each) for each in enumerate(readers)]
-        self.clients += [DataClient(self, number, self._changes) for number in (6, 7)]
+        self.clients.append(DataClient(self, len(readers), self._changes))
 
     def node_joined(self, node: Any) -> None:
         super().node_joined(node)
@@ -76,12 +78,17 @@ class SearchingCluster(Cluster):
             node.node.search.indexing.index_class = NO_EXTRA.encode()
 
     def run(self, seconds: int) -> None:
+        self.world.after((seconds - HEAL_SECONDS + 2) * SECOND, self._stop_clients)
         with ExitStack() as stack:
             stack.enter_context(lowered_threshold(self._rng.random() < 0.5))
             for name, value, modules in SMALL_LIMITS:
                 for module in modules if self._rng.random() < 0.5 else ():
                     stack.enter_context(patch.object(module, name, value))
             super().run(seconds)
+
+    def _stop_clients(self) -> None:
+        for client in self.clients:
+            client.stopped = True
 
     def _check_healed(self) -> None:
         super()._check_healed()

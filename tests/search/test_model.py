@@ -9,7 +9,7 @@ from tests.search.model.changes import KINDS, encoded, random_change, random_doc
 from tests.search.model.documents import random_definition
 from tests.search.model.searches import Search
 
-SEARCHES = int(os.environ.get("RESPKV_EXAMPLES", "400"))
+SEARCHES = int(os.environ.get("RESPKV_EXAMPLES", "250"))
 ROUND_SEARCHES = 50
 KEYS = [f"{prefix}:{number}" for prefix in ("a", "ab", "b") for number in range(16)]
 

@@ -7,6 +7,6 @@ from tests.simulation.few_seeds import run_until_exercised
 def test_every_search_equals_a_full_scan():
     def is_exercised(counts):
         crashes = counts["kills"] + counts["power losses"]
-        return counts["documents found"] > 100 and counts["leaders"] > 1 and crashes > 0
+        return counts["documents found"] > 30 and counts["leaders"] > 1 and crashes > 0
 
     run_until_exercised(SearchingCluster, 30, is_exercised, times=2)

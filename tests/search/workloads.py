@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
+from itertools import count
 from random import Random
 from typing import Any
 
@@ -52,9 +53,10 @@ class Changes:
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
+        self._tickets = count(1)
 
     def burst(self, client: SimulatedClient) -> list[Call]:
-        return [self._next() for _ in range(self._rng.randint(1, 8))]
+        return [self._next() for _ in range(self._rng.randint(1, 5))]
 
     def create(self, kind: str, *before: list[str]) -> Call:
         return call_of([*before, ["INCR", _CREATIONS], random_definition(self._rng, kind)])
@@ -62,7 +64,7 @@ class Changes:
     def _next(self) -> Call:
         rng = self._rng
         roll, kind, db = rng.randrange(200), rng.choice(KINDS), int(rng.random() < 0.15)
-        once = ["RESPKV.ONCE", rng.getrandbits(60), 1]
+        once = ["RESPKV.ONCE", "changes", next(self._tickets)]
         wrapper = rng.choice(([], [], [], _IN_SCRIPT, once))
         if roll < 2:
             return call_of(rng.choice((_SWAP, _SWAP, _FLUSH)))
