@@ -28,6 +28,10 @@ def unescape(text: bytes) -> bytes:
     return b"".join(_ESCAPE.split(text)) if 92 in text else text
 
 
+def has_separator(word: bytes) -> bool:
+    return 32 in word.translate(_SPACES)
+
+
 def split_words(text: bytes) -> list[bytes]:
     text = lowercase(text)
     return (

@@ -68,10 +68,11 @@ def check_store(url):
         store.delete(SHELF, "n-1")
         assert store.get(SHELF, "n-1") is None
         for parent, key in (((), "profile"), (("users",), "settings")):
-            for name in ("bob", "will"):  # "will" is a stopword
+            names = ("bob", "will", "bobs") if parent else ("bob", "will")  # "will" is a stopword
+            for name in names:
                 assert store.get((*parent, name), key) is None
                 store.put((*parent, name), key, {"name": name})
-            for name in ("bob", "will"):
+            for name in names:
                 assert store.get((*parent, name), key).value == {"name": name}
 
 

@@ -23,7 +23,7 @@ from respkv.search.index.structures.columns import (
 )
 from respkv.search.index.structures.dictionary import Dictionary
 from respkv.search.index.structures.postings import Postings
-from respkv.search.query.words import lowercase, split_words, stopwords_of
+from respkv.search.query.words import has_separator, lowercase, split_words, stopwords_of
 from respkv.search.schema import Field, Schema
 
 # The value to sort by, the words of each value, their frequencies, and the stopwords.
@@ -38,7 +38,8 @@ def _stemmer(language: str) -> Stemmer:
 
 
 def stem_of(word: bytes, language: str) -> bytes:
-    if len(word) > _STEMMED_BYTES_MAX:
+    # Escaped punctuation marks an identifier, such as a namespace of LangGraph.
+    if len(word) > _STEMMED_BYTES_MAX or has_separator(word):
         return word
     try:
         stem: str = _stemmer(language).stemWord(word.decode())
