@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from respkv.acl.newer_commands import without_newer_commands
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
 from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
@@ -44,6 +45,7 @@ from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
+from respkv.semantics import JSON_SEMANTICS
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
@@ -390,14 +392,14 @@ class Restore:
             self._call_if_latest(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
         default_rules = users.pop(DEFAULT, None)
         for name, rules in users.items():
-            self._call_if_latest(*_set_user(name, rules))
+            self._call_if_latest(*self._set_user(name, rules))
         if self._fence is None:
             router.call(b"DEL", MARKER, key=MARKER)
         else:
             self._fence.finish(has_marker=True)
         outcome.has_all_keys = True
         if default_rules is not None:  # last, because it may lock this connection out
-            router.call(*_set_user(DEFAULT, default_rules))
+            router.call(*self._set_user(DEFAULT, default_rules))
 
     def _call_if_latest(self, *argv: bytes) -> Any:
         """Change what all partitions share, which no batch can do."""
@@ -414,15 +416,11 @@ class Restore:
         self.outcome.kept_users = [_text(name) for name in self._users.rules if name in own]
         return {name: rules for name, rules in self._users.rules.items() if name not in own}
 
-
-def _set_user(name: bytes, rules: bytes) -> list[bytes]:
-    return [
-        b"ACL",
-        b"SETUSER",
-        name,
-        *_RESET_RULES,
-        *joined_selectors(literal_rules(rules).split()),
-    ]
+    def _set_user(self, name: bytes, stored: bytes) -> list[bytes]:
+        rules = literal_rules(stored)
+        if self._missing_types:  # such a target refuses rules about JSON and search
+            rules = without_newer_commands(rules, JSON_SEMANTICS - 1)
+        return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
 
 
 def _text(name: bytes) -> str:

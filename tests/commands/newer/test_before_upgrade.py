@@ -13,7 +13,7 @@ from respkv.acl.user import User
 from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import find
 from respkv.commands.table import CONNECTION
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.semantics import JSON_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
 PREVIOUS = NEWER_COMMANDS_SEMANTICS - 1
@@ -88,6 +88,22 @@ def test_stored_rules_name_newer_commands_only_after_the_upgrade(
     write = "ACL DRYRUN u HGETDEL k FIELDS 1 f"
     assert b"no permissions" in node.pipeline(write)[0]
     assert node.pipeline("ACL SETUSER u +hgetdel", write) == [b"OK", b"OK"]
+
+
+def test_json_and_search_wait_for_their_upgrade(
+    cluster: SimulatedCluster, node: SimulatedNode
+) -> None:
+    upgrade(cluster)
+    cluster.advance(0.2)
+    for line in ("JSON.SET k $ 1", "FT.CREATE i SCHEMA a TAG"):
+        assert [UPGRADE in reply for reply in replies_to(node, line)] == [True] * 3
+    for rule in ("+@json", "-ft.search"):
+        assert UPGRADE in str(node.call("ACL", "SETUSER", "u", rule))
+    assert node.pipeline("ACL SETUSER u +@read +@write -@dangerous") == [b"OK"]
+    assert JSON_SEMANTICS not in named_semantics(node.call("ACL", "LIST"))
+    file = parse_acl_file(b"file", b"user u +@json +delex")  # release 0.3.0 accepts this
+    argv = load_command(file, ORDERED, NEWER_COMMANDS_SEMANTICS)
+    assert named_semantics(argv[3:]) == {0, NEWER_COMMANDS_SEMANTICS}
 
 
 def test_an_acl_file_waits_only_if_it_names_a_newer_command() -> None:
