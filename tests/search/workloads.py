@@ -9,7 +9,7 @@ from typing import Any
 from respkv.errors import CommandError
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
-from tests.search.model.changes import KINDS, encoded, random_change
+from tests.search.model.changes import KINDS, encoded, random_change, random_document
 from tests.search.model.documents import KEYS, random_definition
 from tests.search.model.searches import NO_INDEX, Search
 from tests.simulation.model.connection import SimulatedConnection
@@ -48,6 +48,13 @@ def _plain(reply: Any) -> Any:
     return Exception(reply.text.decode()) if isinstance(reply, CommandError) else reply
 
 
+def _creation(rng: Random, kind: str, replaces: bool) -> list[list[Any]]:
+    return [["FT.DROPINDEX", kind]] * replaces + [
+        ["INCR", _CREATIONS],
+        random_definition(rng, kind),
+    ]
+
+
 class Changes:
     """Changes documents and definitions, and ignores the outcome."""
 
@@ -58,8 +65,8 @@ class Changes:
     def burst(self, client: SimulatedClient) -> list[Call]:
         return [self._next() for _ in range(self._rng.randint(1, 5))]
 
-    def create(self, kind: str, *before: list[str]) -> Call:
-        return call_of([*before, ["INCR", _CREATIONS], random_definition(self._rng, kind)])
+    def create(self, kind: str) -> Call:
+        return call_of(_creation(self._rng, kind, replaces=False))
 
     def _next(self) -> Call:
         rng = self._rng
@@ -70,9 +77,7 @@ class Changes:
             return call_of(rng.choice((_SWAP, _SWAP, _FLUSH)))
         if roll < 4:
             return call_of([[*wrapper, "FT.DROPINDEX", kind, *["DD"] * (roll % 2)]])
-        if roll < 6:
-            return self.create(kind, ["FT.DROPINDEX", kind])
-        if roll < 22:
+        if roll < 16:
             return self.create(kind)
         if roll < 45:
             return call_of([random_change(rng) for _ in range(3)], db=db)
@@ -88,10 +93,28 @@ class Scans:
 
     def burst(self, client: SimulatedClient) -> list[Call]:
         rng = self._rng
+        kind, roll = rng.choice(KINDS), rng.random()
         if rng.random() < 0.25:
-            return self.between_scans(rng.choice(KINDS), "searches between equal scans")
-        search = Search(rng, rng.choice(KINDS))
+            calls = self.between_scans(kind, "searches between equal scans")
+        else:
+            calls = [self._in_transaction(kind)]
+        if roll < 0.05:  # the search meets a build
+            return [call_of(_creation(rng, kind, replaces=True)), *calls]
+        if roll < 0.35:  # it comes just after the deadline of an indexed document
+            key, ttl_ms = rng.choice(KEYS), rng.randint(2, 40)
+            of_fields = ["HPEXPIRE", key, ttl_ms, "FIELDS", 3, "title", "color", "n"]
+            expire = of_fields if kind == "HASH" and roll < 0.25 else ["PEXPIRE", key, ttl_ms]
+            write = call_of([["DEL", key], random_document(rng, kind, key), expire])
+            calls[0].after_ms = ttl_ms
+            return [write, self._in_transaction(kind), *calls]
+        return calls
+
+    def _in_transaction(self, kind: str) -> Call:
+        rng = self._rng
+        search = Search(rng, kind)
         changes = [random_change(rng) for _ in range(rng.choice((0, 0, 0, 2)))]
+        if rng.random() < 0.03:
+            changes += _creation(rng, kind, replaces=True)
         argv = _IN_SCRIPT * (rng.random() < 0.15) + search.argv
 
         def done(replies: Any) -> None:
@@ -99,7 +122,7 @@ class Scans:
                 reply, *scanned = replies[len(changes) :]
                 self._compare(search, reply, scanned, "searches in transactions")
 
-        return [call_of([*changes, argv, *search.scan], done)]
+        return call_of([*changes, argv, *search.scan], done)
 
     def between_scans(self, kind: str, counter: str) -> list[Call]:
         """Send a search by itself. WATCH rules out writes around it, and equal scans expiry."""
