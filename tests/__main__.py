@@ -42,6 +42,7 @@ GROUPS = {
         "backup-moments": "tests.backup.moments",
         "migration-rounds": "tests.migration.rounds",
         "tool-pairs": "tests.processes.tool_pairs.rounds",
+        "features-together": "tests.processes.features_together.rounds",
         "deploy": "tests.deploy.__main__",
     },
     "Fuzzers": {

@@ -5,6 +5,7 @@ import hashlib
 import io
 import json
 import sys
+from collections import Counter
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
@@ -81,6 +82,12 @@ def refused_restore(target, *arguments):
 def logged_writes(*arguments):
     """Return the writes that `respkv backup log` finds."""
     return succeed("backup", "log", *arguments)["writes"]
+
+
+def events_in(tail):
+    """Return how many events of each key a `respkv feed tail --json` process has printed."""
+    lines = tail.log_text().split("\n")[:-1]
+    return Counter([json.loads(line)["key"] for line in lines if line.startswith("{")])
 
 
 def wait_past(time_ms):

@@ -1,9 +1,11 @@
 """What an operator does with real nodes: runs `respkv cluster`, reads logs, wipes a disk."""
 
+import json
 import shutil
 import subprocess
 import sys
 
+from respkv.cluster.topology import Topology
 from tests.harness.local_cluster import LocalNode
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
@@ -41,3 +43,21 @@ def wipe(node: LocalNode) -> None:
 
 def wait_for_save(node: LocalNode) -> None:
     wait_until(lambda: b"rdb_bgsave_in_progress:0" in node.call("INFO", "persistence"))
+
+
+def replica_holders(node):
+    """Return the ids of each Raft group's voters."""
+    topology = Topology.decode(json.loads(node.membership_file())["register"])
+    return [
+        {topology.members[number].member.node_id for number in placement.voters}
+        for placement in topology.placements.values()
+    ]
+
+
+def kill_and_await_repair(victim, witness):
+    lost = node_id(victim)
+    victim.kill()
+    wait_until(
+        lambda: all(lost not in ids and len(ids) >= 3 for ids in replica_holders(witness)),
+        witness.log_text,
+    )

@@ -1,19 +1,22 @@
 """One server becomes nine nodes and loses two, under load, with the feed and a backup running."""
 
-import json
 import sys
 import threading
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from itertools import cycle
 
 import pytest
 
-from respkv.cluster.topology import Topology
 from tests.backup.deployment import Deployment
-from tests.backup.tools import Follow, quiet_moment, restore_into, succeed
-from tests.cluster.membership.admin import address, node_id, wait_for_log
+from tests.backup.tools import Follow, events_in, quiet_moment, restore_into, succeed
+from tests.cluster.membership.admin import (
+    address,
+    kill_and_await_repair,
+    node_id,
+    replica_holders,
+    wait_for_log,
+)
 from tests.harness.client import NOT_RUN, Client
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import Process, ServerProcess
@@ -82,11 +85,6 @@ def values_in(deployment):
     return {key.decode(): int(value) for (_, key), (_, value, _) in deployment.state().keys.items()}
 
 
-def events_in(tail):
-    lines = tail.log_text().split("\n")[:-1]
-    return Counter([json.loads(line)["key"] for line in lines if line.startswith("{")])
-
-
 def add(first, nodes, cluster_enabled):
     for node in nodes:
         node.options += ("--cluster-enabled", cluster_enabled, "--cluster-join", address(first))
@@ -94,24 +92,6 @@ def add(first, nodes, cluster_enabled):
     for node in nodes:
         wait_for_log(node, "respkv cluster add")
         succeed("cluster", "add", address(node), "--port", first.port)
-
-
-def replica_holders(node):
-    """Return the ids of each Raft group's voters."""
-    topology = Topology.decode(json.loads(node.membership_file())["register"])
-    return [
-        {topology.members[number].member.node_id for number in placement.voters}
-        for placement in topology.placements.values()
-    ]
-
-
-def kill_and_await_repair(victim, witness):
-    lost = node_id(victim)
-    victim.kill()
-    wait_until(
-        lambda: all(lost not in ids and len(ids) >= 3 for ids in replica_holders(witness)),
-        witness.log_text,
-    )
 
 
 @pytest.mark.timeout(600)

@@ -32,7 +32,7 @@ def run(cluster: LocalCluster, workloads: Sequence[Workload], kills: int) -> lis
     with ThreadPoolExecutor(len(workloads)) as pool:
         for kill in range(1, kills + 1):
             leader = _leader_of(cluster)
-            bursts = _begin_bursts(pool, workloads)
+            bursts = begin_bursts(pool, workloads)
             leader.kill()
             leader.launch()
             for burst in bursts:
@@ -48,7 +48,7 @@ def _leader_of(cluster: LocalCluster) -> LocalNode:
     return cluster.leader() if isinstance(cluster, LocalReplicated) else cluster.leader_of(KEY)
 
 
-def _begin_bursts(pool: ThreadPoolExecutor, workloads: Sequence[Workload]) -> list[Future[None]]:
+def begin_bursts(pool: ThreadPoolExecutor, workloads: Sequence[Workload]) -> list[Future[None]]:
     """Start a burst of each workload; return when all are under way, which they wait for too."""
     barrier = threading.Barrier(len(workloads) + 1, timeout=ROUND_SECONDS_MAX)
 

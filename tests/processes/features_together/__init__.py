@@ -1,0 +1,1 @@
+"""One run on real processes with all features on at once."""
