@@ -19,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES
 from tests.backup.deployment import Deployment
 from tests.backup.tools import Follow, events_in, restore_into, run, succeed
 from tests.cluster.membership.admin import address, kill_and_await_repair
@@ -32,7 +33,7 @@ from tests.processes.features_together.writer import CREATE_INDEX, CREATE_USER, 
 from tests.processes.leader_kills.loop import ROUND_SECONDS_MAX, begin_bursts
 
 WRITERS = 4
-FIRST_PARTITIONS, PARTITIONS_MAX = 2, 16
+FIRST_PARTITIONS, PARTITIONS_MAX = 2, 8
 OPTIONS = "--cache-memory 16kb --snapshot-log-bytes 256kb --maxmemory-policy volatile-lru".split()
 # Fields of INFO that must be above zero on some node at some time.
 EXERCISED = ("once_repeats", "cache_misses", "evicted_keys")
@@ -46,8 +47,10 @@ def new_cluster(directory: Path, is_cluster: bool, rounds: int) -> TlsCluster:
     kind, count = (TlsCluster, 4) if is_cluster else (TlsReplicated, 3)
     cluster = kind(directory / "nodes", Authority(directory), count=count, default_timeout=True)
     mode = f"--cluster-partitions {FIRST_PARTITIONS}" if is_cluster else "--cluster-enabled no"
-    for node in cluster.nodes:  # the feed keeps all events, and they count toward maxmemory
-        node.options += (*OPTIONS, *mode.split(), "--maxmemory", f"{500 + 100 * rounds}kb")
+    # Empty partitions and the events of the feed cannot be evicted.
+    limit = KEYSPACE_BYTES * (PARTITIONS_MAX if is_cluster else 1) + 100_000 * (rounds + 3)
+    for node in cluster.nodes:
+        node.options += (*OPTIONS, *mode.split(), "--maxmemory", str(limit))
     return cluster
 
 
