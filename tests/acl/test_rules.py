@@ -54,7 +54,8 @@ def shared_commands(reference: Reference) -> list[bytes]:
 
 def rule(rng: random.Random, commands: list[bytes]) -> str:
     command = rng.choice(commands).lower().decode()
-    category = rng.choice([*categories(), b"all"]).decode()
+    of_redis = [name for name in categories() if name not in (b"json", b"search")]
+    category = rng.choice([*of_redis, b"all"]).decode()
     pattern = rng.choice(PATTERNS)
     simple = [
         *(f"+{command}", f"-{command}", f"+@{category}", f"-@{category}"),

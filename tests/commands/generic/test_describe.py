@@ -73,7 +73,8 @@ def test_subcommands(subcommand: bytes, reference: Reference) -> None:
     assert without_prose(encode(describe.docs_reply([name]), 3)) == without_prose(expected)
 
 
-@pytest.mark.parametrize("name", sorted(HELP.keys() - {"DEBUG"}))  # DEBUG has fewer subcommands
+# DEBUG has fewer subcommands here, and the reference servers have no JSON.
+@pytest.mark.parametrize("name", sorted(HELP.keys() - {"DEBUG", "JSON.DEBUG"}))
 def test_help_has_the_syntax_lines_of_the_references(
     name: str, cluster_references: list[Reference]
 ) -> None:

@@ -71,7 +71,14 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
             titles = [line for line in text.split("\r\n") if line.startswith("# ")]
             sections.append(
                 {*titles}
-                - {"# Latencystats", "# Respkv", "# Partitions", "# Activity", "# Storage"}
+                - {
+                    "# Latencystats",
+                    "# Respkv",
+                    "# Partitions",
+                    "# Activity",
+                    "# Storage",
+                    "# Search",
+                }
             )
         assert sections[1] == sections[0], wanted
 

@@ -1,0 +1,18 @@
+"""Clients find JSON and search in the places where Redis lists its modules."""
+
+import redis
+
+from tests.harness.client import InlineClient
+
+
+def test_both_are_listed_as_modules(server):
+    with InlineClient(server) as client, redis.Redis(port=server.port) as parsing:
+        assert [each[1] for each in client("MODULE LIST")] == [b"ReJSON", b"search"]
+        assert [each["name"] for each in parsing.info("modules")["modules"]] == ["ReJSON", "search"]
+        assert b"ft.search" in client("COMMAND LIST FILTERBY MODULE search")
+
+
+def test_their_categories_follow_those_of_redis(server, reference):
+    with InlineClient(server) as client:
+        theirs = reference.call([b"ACL", b"CAT"]).split()[2::2]
+        assert client("ACL CAT") == [*theirs, b"json", b"search"]
