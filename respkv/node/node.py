@@ -112,6 +112,7 @@ class Node:
         self.started = self.turn_time = runtime.now_ms() / 1000
         self.loading = True
         self.guarded = True  # commands must take the checked path; see `update_guard`
+        self.throttles_indexed = False  # writers wait for indexing to catch up
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
         self.stats = NodeStats()
@@ -265,13 +266,14 @@ class Node:
         """Recompute `guarded`, which turns the dispatcher's fast path off.
 
         Each command needs individual checks while the node is loading, while its ACL is unverified,
-        during CLIENT PAUSE, and while a client runs MONITOR.
+        during CLIENT PAUSE or backpressure from indexing, and while a client runs MONITOR.
         """
         self.guarded = (
             self.loading
             or self.users.acl_unverified
             or self.pause.active
             or self.sharding_pause.active
+            or self.throttles_indexed
             or len(self.monitors) > 0
         )
 
@@ -304,8 +306,8 @@ class Node:
         """Return the semantics that every member of the cluster is known to support."""
         return SEMANTICS if self.cluster is None else self.cluster.view.semantics
 
-    def must_wait(self, client: Session, command: Command, writes: bool) -> bool:
-        """Return whether CLIENT PAUSE holds this command. `writes`: the command may write.
+    def must_wait(self, client: Session, command: Command, argv: Argv, writes: bool) -> bool:
+        """Return whether a pause or backpressure holds this command. `writes`: the command may write.
 
         Raises:
             CommandError: the node is still loading, and the command needs the data.
@@ -313,7 +315,9 @@ class Node:
         if self.loading and not command.flags & LOADING:
             raise CommandError(self.readiness.loading_error)
         pause = self.sharding_pause if self.sharding_pause.active else self.pause
-        return pause.hold_if_paused(client, command, writes)
+        return pause.hold_if_paused(client, command, writes) or (
+            writes and self.throttles_indexed and self.search.holds_write(client, command, argv)
+        )
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
         if isinstance(client, PartitionClient):

@@ -15,5 +15,8 @@ class SearchService(Protocol):
     def pending_keys(self) -> int:
         """Return how many keys must still be examined before all indexes are current."""
 
+    def holds_write(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Return whether a write must wait for `resume`; call it while `Node.throttles_indexed`."""
+
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Return whether an INDEXED command has been answered, deferred or taken over."""

@@ -20,7 +20,7 @@ logger = logging.getLogger("respkv")
 # Work is measured in bytes of documents, and each key adds KEY_WORK.
 KEY_WORK: Final = 300
 STEP_WORK: Final = 4_000  # about a millisecond
-INLINE_WORK_MAX: Final = 2_000_000  # the most that is done without serving other clients
+INLINE_WORK_MAX: Final = 1_000_000  # the most that is done without serving other clients
 INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a database this small
 
 NOT_READY: Final = b"TRYAGAIN this node is still indexing; FT.INFO shows the progress"
@@ -92,7 +92,7 @@ class Indexer:
         self._new = new
         self._free = free
         self._version = 0  # of the definitions
-        self._prefixes: tuple[bytes, ...] = ()  # of all indexes
+        self.prefixes: tuple[bytes, ...] = ()  # of all indexes
         self._backlog: dict[bytes, None] = {}
         self._deadlines = DocumentDeadlines()
         self._touched: set[bytes] = set()
@@ -122,7 +122,7 @@ class Indexer:
         if self._version != self._keyspace.indexes.version:
             self._adopt_definitions()
         if self._touched:
-            prefixes = self._prefixes
+            prefixes = self.prefixes
             # Sorted, so that a simulation does not depend on the hash seed.
             changed = sorted([key for key in self._touched if key.startswith(prefixes)])
             self._backlog.update(dict.fromkeys(changed))
@@ -137,12 +137,16 @@ class Indexer:
         for name, arguments in definitions.by_name.items():
             if name not in self.by_name:
                 self.by_name[name] = LocalIndex(name, arguments, self._new, build)
-        self._prefixes = _prefixes_of(list(self.by_name.values()))
+        self.prefixes = _prefixes_of(list(self.by_name.values()))
         self._version = definitions.version
 
     def backlog_size(self) -> int:
         """Return the number of keys that have changed or expired since they were indexed."""
         return len(self._backlog) + self._deadlines.count_before(self._keyspace.now_ms)
+
+    def count_expiring(self, time_ms: int) -> int:
+        """Return how many documents join the backlog once log time reaches `time_ms`."""
+        return self._deadlines.count_before(time_ms)
 
     def builds(self) -> list[Build]:
         """Return the unfinished builds."""
@@ -171,10 +175,10 @@ class Indexer:
         if self._deadlines.count_before(self._keyspace.context.leader_ms):
             raise LogTimeBehind
 
-    def drain(self, work_max: int, keys_left: int = 0) -> int:
-        """Shrink the backlog to `keys_left`, with at most about `work_max`; return the work done."""
+    def drain(self, work_max: int) -> int:
+        """Shrink the backlog with at most about `work_max`; return the work done."""
         work, indexes = 0, list(self.by_name.values())
-        for _ in range(self.backlog_size() - keys_left):
+        for _ in range(self.backlog_size()):
             if work >= work_max:
                 break
             if self._backlog:

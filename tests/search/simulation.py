@@ -13,7 +13,7 @@ from typing import Any
 from unittest.mock import patch
 
 from respkv.keyspace import key_walk
-from respkv.node.search import drop, indexing, scheduler
+from respkv.node.search import backpressure, drop, indexing, scheduler
 from respkv.search import definitions, indexer
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
@@ -45,10 +45,10 @@ SHAPES = ((3, 1, 2), (3, 1, 2), (3, 1, 2), (5, 1, 2))
 # Each applies to half of the seeds, so that a dozen keys take the paths of a large database.
 SMALL_LIMITS = (
     ("STEP_WORK", 1, (indexer, indexing)),
-    ("INLINE_WORK_MAX", 1_500, (indexer, indexing)),
+    ("INLINE_WORK_MAX", 1_500, (indexer,)),
     ("INLINE_BUILD_KEYS", 2, (indexer,)),
     ("INLINE_KEYS", 0, (scheduler,)),
-    ("BACKLOG_MAX", 2, (indexing,)),
+    ("BACKLOG_MAX", 2, (backpressure,)),
     ("DROP_STEP_KEYS", 3, (definitions, drop, scheduler)),
     ("STEP_KEYS", 2, (key_walk,)),
 )

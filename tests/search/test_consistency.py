@@ -102,6 +102,31 @@ def test_a_search_that_cannot_wait_for_a_build_fails(client):
     assert client(COUNT) == [MANY]
 
 
+def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
+    node = group.leader()
+    client = InlineClient(node)
+
+    def pending():
+        return int(node.info("search")["search_pending_keys"])
+
+    assert client.pipeline(CREATE, COUNT) == [b"OK", [0]]
+    node.machine.step_time = lambda: 5_000  # microseconds, as on a slow machine
+    fill(client)
+    group.advance(0.15)
+    assert (client("SET lock 1"), pending() > 100) == (b"OK", True)
+    assert (client("HSET doc:new n 1"), pending() <= 1) == (1, True)
+
+
+def test_a_search_waits_while_many_documents_expire(group):
+    client = InlineClient(group.followers()[0])
+    script = (
+        "for n = 1, 3500 do redis.call('HSETEX', 'doc:' .. n, 'EX', 3, 'FIELDS', 1, 'n', n) end"
+    )
+    assert client.pipeline(["EVAL", script, "0"], CREATE, COUNT) == [None, b"OK", [3500]]
+    group.advance(client("HPTTL doc:1 FIELDS 1 n")[0] / 1000)
+    assert client(COUNT) == [0]
+
+
 def test_definitions_survive_a_failover_and_restarts(group):
     leader, followers = group.leader(), group.followers()
     assert InlineClient(leader).pipeline(CREATE, "HSET doc:a color red") == [b"OK", 1]

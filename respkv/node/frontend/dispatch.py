@@ -280,7 +280,7 @@ class Dispatcher(Session):
             if flags & ADMIN and command.check is not None:
                 command.check(node.environment, argv)
             if node.guarded and node.must_wait(
-                self, command, sent is not argv or self._may_write(command, argv)
+                self, command, argv, sent is not argv or self._may_write(command, argv)
             ):
                 self.wait_with([sent])
                 return

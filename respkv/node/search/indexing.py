@@ -2,28 +2,25 @@
 
 import logging
 from collections.abc import Callable
-from typing import Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.search.extra import import_index
 from respkv.replica.runtime import Runtime
-from respkv.search.indexer import INLINE_WORK_MAX, STEP_WORK, FreeSome, Indexer, NewIndex
+from respkv.search.indexer import STEP_WORK, FreeSome, Indexer, NewIndex
 from respkv.steps import Prefetch, Steps
 
 logger = logging.getLogger("respkv")
-
-BACKLOG_MAX: Final = 100_000  # keys; from here on, writes proceed at the rate of indexing
 
 
 class Indexing:
     """Owns the node's `Indexer`, which exists only while an index is defined.
 
-    `stepped` is called after each step. It returns whether a client waits for the backlog.
+    `stepped` is called after each step.
     """
 
     def __init__(
-        self, runtime: Runtime, keyspace: Callable[[], Keyspace], stepped: Callable[[], bool]
+        self, runtime: Runtime, keyspace: Callable[[], Keyspace], stepped: Callable[[], None]
     ) -> None:
         self.index_class: NewIndex | bytes | None = None  # the result of `import_index`
         self.indexer: Indexer | None = None
@@ -76,16 +73,12 @@ class Indexing:
 
     def _run(self) -> Steps[None]:
         yield 0
-        backlog_max = None
         while indexer := self.update():
-            if backlog_max is not None:  # backpressure: index as much as was written meanwhile
-                indexer.drain(INLINE_WORK_MAX, backlog_max)
             work = indexer.drain(STEP_WORK)
             builds = indexer.builds()
             step = indexer.build_some(builds[0]) if builds else 0
             indexer.count_memory()
-            is_awaited, backlog = self._stepped(), indexer.backlog_size()
-            backlog_max = backlog if is_awaited else max(backlog, BACKLOG_MAX)
+            self._stepped()
             if isinstance(step, Prefetch):
                 self._runtime.prefetch(step.probe, self._resume)
                 return

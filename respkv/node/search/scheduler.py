@@ -12,27 +12,39 @@ from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
+from respkv.node.search.backpressure import Backpressure
 from respkv.node.search.drop import SteppedDrop
 from respkv.node.search.indexing import Indexing
 from respkv.search.definitions import DROP_STEP_KEYS, IN_CLUSTER_MODE, deletes_documents
 from respkv.wire.reply import Reply
 
 INLINE_KEYS: Final = 16  # the backlog that is left to the command
+INLINE_EXPIRIES: Final = 2_000  # likewise, of documents that expire until it runs
+EXPIRY_MARGIN_MS: Final = 20
+WAIT_MS_MAX: Final = 10_000  # for a backlog; a search waits for a build without a limit
+# After backpressure, a new backlog must be noticed sooner than at the next tick.
+POLL_SECONDS: Final = 0.005
+POLLING_MS: Final = 1_000
 
 
 class SearchScheduler:
     """Implements `SearchService`."""
 
     def __init__(self, node: Node) -> None:
-        self.indexing = Indexing(node.runtime, lambda: node.replica.keyspace, self._release_ready)
+        self.indexing = Indexing(node.runtime, lambda: node.replica.keyspace, self._stepped)
         self._node = node
-        self._waiting: dict[Session, tuple[Command, bytes]] = {}  # with the index's name
+        self._backpressure = Backpressure(node)
+        self._is_polling = False
+        # By command and index: the clients, and since when the first has waited for the backlog.
+        self._waiting: dict[tuple[Command, bytes], tuple[list[Session], int]] = {}
         self._released: Session | None = None  # whose next command is not held again
         node.environment.indexer_of = self.indexing.indexer_of
 
     def tick(self) -> None:
         if self.indexing.indexer or not (self._node.in_cluster_mode or self._node.loading):
             self.indexing.start()
+        if self._waiting or self._node.throttles_indexed:  # also if the last index has gone
+            self._stepped()
 
     def pending_keys(self) -> int:
         indexer = self.indexing.indexer and self.indexing.update()
@@ -41,6 +53,9 @@ class SearchScheduler:
         return indexer.backlog_size() + sum(
             [each.total - each.visited for each in indexer.builds()]
         )
+
+    def holds_write(self, client: Session, command: Command, argv: Argv) -> bool:
+        return self._backpressure.holds(client, command, argv)
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         node = self._node
@@ -72,8 +87,9 @@ class SearchScheduler:
         client.wait_with([sent])
 
     def _wait(self, client: Session, command: Command, name: bytes) -> None:
-        self._waiting[client] = command, name
-        self._release_ready()
+        now_ms = self._node.runtime.monotonic_ms()
+        self._waiting.setdefault((command, name), ([], now_ms))[0].append(client)
+        self._stepped()
         self.indexing.start()
 
     def _is_ready(self, command: Command, name: bytes) -> bool:
@@ -85,17 +101,30 @@ class SearchScheduler:
         local = indexer.by_name[name]
         if local.build is not None:
             return command.name == b"FT.INFO" and local.is_in_long_build()
-        return indexer.backlog_size() <= INLINE_KEYS
+        soon_ms = self._node.replica.log_clock.now_ms() + EXPIRY_MARGIN_MS
+        return (
+            indexer.backlog_size() <= INLINE_KEYS
+            and indexer.count_expiring(soon_ms) <= INLINE_EXPIRIES
+        )
 
-    def _release_ready(self) -> bool:
-        """Resume the clients that need not wait any more; return whether any awaits the backlog."""
-        unready = {call for call in set(self._waiting.values()) if not self._is_ready(*call)}
-        for client, call in list(self._waiting.items()):
-            if call not in unready or client.closing:
-                del self._waiting[client]
-                self._node.call_soon(partial(self._resume, client))
-        indexer = self.indexing.indexer
-        return indexer is not None and any([not indexer.by_name[name].build for _, name in unready])
+    def _stepped(self) -> None:
+        """Resume the clients that need not wait any more: first those that search."""
+        node, now_ms = self._node, self._node.runtime.monotonic_ms()
+        for call, (clients, since_ms) in list(self._waiting.items()):
+            is_ready, indexer = self._is_ready(*call), self.indexing.indexer
+            if not is_ready and (indexer is None or indexer.by_name[call[1]].build):
+                self._waiting[call] = [each for each in clients if not each.closing], now_ms
+            elif is_ready or now_ms - since_ms > WAIT_MS_MAX:
+                for client in self._waiting.pop(call)[0]:
+                    node.call_soon(partial(self._resume, client))
+        self._backpressure.update(self.indexing.indexer)
+        if not self._is_polling and now_ms - self._backpressure.active_ms < POLLING_MS:
+            self._is_polling = True
+            node.call_later(POLL_SECONDS, self._poll)
+
+    def _poll(self) -> None:
+        self._is_polling = False
+        self.tick()
 
     def _resume(self, client: Session) -> None:
         self._released = client
