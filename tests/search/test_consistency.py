@@ -110,7 +110,6 @@ def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
         return int(node.info("search")["search_pending_keys"])
 
     assert client.pipeline(CREATE, COUNT) == [b"OK", [0]]
-    node.machine.step_time = lambda: 5_000  # microseconds, as on a slow machine
     fill(client)
     group.advance(0.15)
     assert (client("SET lock 1"), pending() > 100) == (b"OK", True)
@@ -120,7 +119,7 @@ def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
 def test_a_search_waits_while_many_documents_expire(group):
     client = InlineClient(group.followers()[0])
     script = (
-        "for n = 1, 3500 do redis.call('HSETEX', 'doc:' .. n, 'EX', 3, 'FIELDS', 1, 'n', n) end"
+        "for n = 1, 3500 do redis.call('HSETEX', 'doc:' .. n, 'EX', 9, 'FIELDS', 1, 'n', n) end"
     )
     assert client.pipeline(["EVAL", script, "0"], CREATE, COUNT) == [None, b"OK", [3500]]
     group.advance(client("HPTTL doc:1 FIELDS 1 n")[0] / 1000)
