@@ -29,7 +29,8 @@ from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, CPU
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
-from bench.faults import FAULTS, RESUME
+from bench.faults.lost_writes import lost_writes
+from bench.faults.pauses import FAULTS, RESUME
 from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
@@ -92,6 +93,7 @@ SCENARIOS = {
     "large-backup": large_backup,
     "migration": migration,
     "large-migration": large_migration,
+    "lost-writes": lost_writes,
     **FAULTS,
     **LONG_RUNS,
 }

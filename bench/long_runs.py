@@ -5,7 +5,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from bench.faults import loaded
+from bench.faults.pauses import loaded
 from bench.harness.bench import Bench
 from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import Build, die_with_parent
