@@ -113,7 +113,7 @@ def _install(folder: Path, compiled: bool) -> str:
         _log_progress(f"building respkv {'with' if compiled else 'without'} mypyc in {folder.name}")
         venv.create(folder, with_pip=True)
         environment = {**os.environ, "RESPKV_COMPILE": "1" if compiled else "0"}
-        command = [str(folder / "bin" / "pip"), "install", "-q", str(ROOT)]
+        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[search]"]
         subprocess.run(command, env=environment, check=True)
     return str(program)
 
