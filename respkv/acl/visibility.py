@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.acl.used_keys import used_keys
 from respkv.acl.user import User
-from respkv.commands.table import SCRIPT, Argv, resolve
+from respkv.commands.table import AS_USER, Argv, resolve
 from respkv.errors import CommandError
 from respkv.wire.reply import Reply
 
@@ -28,7 +28,7 @@ def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
         command = resolve(argv)
     except CommandError:
         return False
-    if command.flags & SCRIPT or not is_whole:  # the keys cannot be determined
+    if command.flags & AS_USER or not is_whole:  # the keys cannot be determined
         return False
     return all(
         any([selector.allows_key(argv[at], "access") for selector in selectors])

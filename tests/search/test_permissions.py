@@ -74,3 +74,12 @@ def test_a_revocation_applies_to_a_queued_search(group):
     assert client.pipeline("MULTI", SEARCH) == [b"OK", b"QUEUED"]
     set_rules(group, "+@all ~doc:*")
     assert "NOPERM" in str(client("EXEC"))
+
+
+def test_monitor_hides_the_queries_of_others(group):
+    set_rules(group, "+@all ~doc:*")
+    monitor = InlineClient(group.leader(), "ann pw")
+    assert monitor("MONITOR") == b"OK"
+    assert InlineClient(group.leader())(SEARCH)[0] == 1
+    lines = iter(monitor.reply, None)
+    assert next(line for line in lines if b"FT.SEARCH" in line).endswith(b'"(redacted)"')
