@@ -20,7 +20,7 @@ PROBED_KEY: Final = b"respkv:probe"  # only read
 def missing_types(call: Callable[..., Any]) -> set[str]:
     """Return the data types that a server lacks. `call` runs a command on PROBED_KEY."""
     missing = set()
-    for declared in [each for each in TYPES.values() if each.since]:
+    for declared in [each for each in TYPES.values() if each.since and each.read_command]:
         try:
             call(declared.read_command[0], PROBED_KEY, *declared.read_command[1:])
         except Refused as refusal:

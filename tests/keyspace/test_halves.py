@@ -72,7 +72,8 @@ def test_any_writes_during_the_copy(seed):
         replicas.apply(f"RESPKV.SPLIT COPY {random.randrange(5)}")
         leader.touched.update(leader.database.copy_keys()[::3])  # as its scripts might
         for _ in range(random.randrange(5)):
-            replicas.apply(writes.take())
+            if not (argv := writes.take())[0].startswith(b"FT."):  # cluster mode has no search
+                replicas.apply(argv)
         replicas.apply(f"SET {random.randrange(9)} v PX {random.randrange(1, 2_000)}")
         replicas.apply("RESPKV.SWEEP 2")
     check_sizes(replicas.finish()[2])
