@@ -402,6 +402,16 @@ class TryAgain(CommandError):
     default_text = b"TRYAGAIN The leader of this slot is changing; " + NOT_EXECUTED
 
 
+class StillIndexing(CommandError):
+    """The index that the call `argv` needs is too far behind the keyspace."""
+
+    default_text = b"TRYAGAIN this node is still indexing; FT.INFO shows the progress"
+
+    def __init__(self, argv: list[bytes]) -> None:
+        super().__init__()
+        self.argv = argv
+
+
 class ClusterDisabled(CommandError):
     """A cluster command without cluster mode."""
 

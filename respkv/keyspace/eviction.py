@@ -85,6 +85,7 @@ def choose_victims(
             continue
         chosen.append((db, cached.key))
         wanted_bytes -= memory_of(cached.key, cached.value)
+        wanted_bytes -= keyspace.local.index_memory.bytes_of(db, cached.key)
     return chosen
 
 
@@ -102,7 +103,9 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
         if keyspace.database.contains(key) and keyspace.counter(db, key) == counter
     ]
     used_bytes = keyspace.database.used_bytes()
+    index_memory = keyspace.local.index_memory
     for key in unchanged:
+        index_memory.evicted_bytes += index_memory.bytes_of(db, key)
         if keyspace.delete(key):
             keyspace.notify(EVICTED, b"evicted", key)
     keyspace.local.evicted_bytes += used_bytes - keyspace.database.used_bytes()

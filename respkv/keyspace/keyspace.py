@@ -650,7 +650,7 @@ class Keyspace:
 
     def used_bytes(self) -> int:
         """Return the estimated memory of the data; see `types/memory_estimate.py`."""
-        total = KEYSPACE_BYTES + self.libraries.bytes + self.local.search_bytes
+        total = KEYSPACE_BYTES + self.libraries.bytes + self.local.index_memory.used_bytes
         if self.has_feed:
             total += self.feed.stream.memory_bytes()
         for database in self.databases:

@@ -66,13 +66,28 @@ class KeyStats:
         self.evicted: int = 0
 
 
+class IndexMemory:
+    """The estimated memory of the indexes over database 0, which are updated in the background."""
+
+    def __init__(self) -> None:
+        self.used_bytes: int = 0
+        self.evicted_bytes: int = 0  # of evicted keys, until the indexes are current again
+        self.key_bytes: list[tuple[tuple[bytes, ...], int]] = []  # each index's prefixes and mean
+
+    def bytes_of(self, db: int, key: bytes) -> int:
+        """Return what the indexes will free if a key is removed."""
+        if db or not self.key_bytes:
+            return 0
+        return sum([size for prefixes, size in self.key_bytes if key.startswith(prefixes)])
+
+
 class LocalState:
     """One replica's statistics and queues, which it keeps when it replaces its keyspace."""
 
     def __init__(self) -> None:
         self.stats: KeyStats = KeyStats()
         self.evicted_bytes: int = 0  # never reset: `MemoryGuard` follows its growth
-        self.search_bytes: int = 0  # the estimated memory of the search indexes
+        self.index_memory: IndexMemory = IndexMemory()
         self.flushed_index: int = 0  # of the last entry that emptied a database
         # The node's `eviction_tracker`, or one that OBJECT IDLETIME has started.
         self.accesses: AccessTracker | None = None

@@ -2,6 +2,8 @@
 
 from typing import Protocol
 
+from respkv.acl.denial import Denial
+from respkv.acl.user import User
 from respkv.commands.table import Argv, Command
 from respkv.node.clients.session import Session
 
@@ -20,3 +22,9 @@ class SearchService(Protocol):
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Return whether an INDEXED command has been answered, deferred or taken over."""
+
+    def retries(self, client: Session, argv: Argv) -> bool:
+        """Return whether a call that got `StillIndexing` will run again, and needs no reply yet."""
+
+    def denial(self, user: User, argv: Argv) -> Denial | None:
+        """Return why a user may not use the existing index that an INDEXED call names, or None."""

@@ -221,6 +221,7 @@ class MemoryGuard:
         total = 0
         evicted: dict[int, int] = {}
         for replica in replicas:
+            total += replica.keyspace.local.index_memory.evicted_bytes
             if not replica.serving:
                 leader = replica.raft.leader_id
                 evicted[leader] = evicted.get(leader, 0) + replica.keyspace.local.evicted_bytes

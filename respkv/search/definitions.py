@@ -4,6 +4,8 @@ from functools import lru_cache
 from typing import Final
 
 from respkv.acl import selector
+from respkv.acl.denial import KEY, Denial
+from respkv.acl.user import User
 from respkv.commands.common.effects import run_logged
 from respkv.commands.generic.once import remember, revived
 from respkv.commands.table import (
@@ -40,10 +42,7 @@ NOT_AT_ONCE: Final = (
     b"ERR the database has too many keys for DD in a transaction or a script; send FT.DROPINDEX by "
     b"itself"
 )
-DENIED: Final = (
-    b"NOPERM this user may not access all keys of the index. It needs %b~PREFIX* for each of the "
-    b"index's prefixes"
-)
+DENIED: Final = b"NOPERM this user may not access all keys of the index. It needs %b"
 _CHANGES: Final = WRITE | HOST_DEPENDENT | INDEXED
 
 
@@ -133,6 +132,19 @@ def checked_schema(keyspace: Keyspace, argv: Argv, access: int) -> Schema:
     return schema
 
 
+def index_denial(keyspace: Keyspace, user: User, argv: Argv) -> Denial | None:
+    """Return why a user may not use the existing index argv[1], for ACL LOG and ACL DRYRUN."""
+    arguments = keyspace.indexes.by_name.get(argv[1])
+    if arguments is None:
+        return None
+    deletes = argv[0].upper() == b"FT.DROPINDEX" and deletes_documents(argv)
+    schema, access = _schema_of(*arguments), selector.READ | (selector.WRITE if deletes else 0)
+    if _has_access(user, argv, schema, access):
+        return None
+    lacking = [each for each in schema.prefixes if not user.root.allows_prefix(each, access)]
+    return Denial(KEY, 1, (lacking or schema.prefixes)[0] + b"*")
+
+
 @lru_cache(maxsize=INDEXES_MAX)
 def _schema_of(*arguments: bytes) -> Schema:
     return parse_schema(list(arguments))
@@ -146,14 +158,20 @@ def _check_database(keyspace: Keyspace) -> None:
 
 
 def _check_access(keyspace: Keyspace, argv: Argv, schema: Schema, access: int) -> None:
-    """Require all keys, since totals and scores would reveal documents that were filtered out."""
     user = permissions_in(keyspace, keyspace.context.user)
-    if user is not None and not any(
+    if user is not None and not _has_access(user, argv, schema, access):
+        rule = b"%R~" if access == selector.READ else b"~"
+        rules = b" ".join([rule + prefix + b"*" for prefix in schema.prefixes])
+        raise CommandError(DENIED % quoted(rules[:256]))
+
+
+def _has_access(user: User, argv: Argv, schema: Schema, access: int) -> bool:
+    """Require all keys, since totals and scores would reveal documents that were filtered out."""
+    return any(
         each.denial(resolve(argv), argv) is None
         and all(each.allows_prefix(prefix, access) for prefix in schema.prefixes)
         for each in (user.root, *user.selectors)
-    ):
-        raise CommandError(DENIED % (b"%R" if access == selector.READ else b""))
+    )
 
 
 def _change(keyspace: Keyspace, action: bytes, item: bytes) -> Reply:

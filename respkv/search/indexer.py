@@ -23,7 +23,6 @@ STEP_WORK: Final = 4_000  # about a millisecond
 INLINE_WORK_MAX: Final = 1_000_000  # the most that is done without serving other clients
 INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a database this small
 
-NOT_READY: Final = b"TRYAGAIN this node is still indexing; FT.INFO shows the progress"
 INCOMPLETE: Final = (
     b"ERR this node could not index every document, and its log says why. Search on another node, "
     b"or drop the index and create it again"
@@ -112,8 +111,13 @@ class Indexer:
 
     def count_memory(self) -> None:
         """Update the estimated memory of all indexes, which counts toward `maxmemory`."""
-        sizes = [local.index.memory_bytes() for local in self.by_name.values()]
-        self._keyspace.local.search_bytes = sum(sizes) + self._deadlines.memory_bytes
+        memory = self._keyspace.local.index_memory
+        memory.used_bytes, memory.key_bytes = self._deadlines.memory_bytes, []
+        for local in self.by_name.values():
+            memory.used_bytes += local.index.memory_bytes()
+            memory.key_bytes.append((local.schema.prefixes, local.index.mean_document_bytes()))
+        if not self._backlog:
+            memory.evicted_bytes = 0
 
     # --- finding work ------------------------------------------------------------------------
 
@@ -154,26 +158,29 @@ class Indexer:
 
     # --- doing it ----------------------------------------------------------------------------
 
-    def make_current(self, local: LocalIndex) -> None:
-        """Index whatever a read must see, so that the index equals the keyspace.
+    def make_current(self, local: LocalIndex) -> bool:
+        """Make the index equal to the keyspace; return False if that would take too long.
 
         Raises:
-            CommandError: that would take too long, or has failed.
+            CommandError: indexing has failed.
             LogTimeBehind: a document has expired only by the leader's clock.
         """
         if local.is_in_long_build():
-            raise CommandError(NOT_READY)
+            return False
+        if self.backlog_size() * KEY_WORK > INLINE_WORK_MAX:
+            return False
         if local.build or self.backlog_size():
             work = self.drain(INLINE_WORK_MAX)
             while local.build and work < INLINE_WORK_MAX:
                 work += self.build_some(local.build)
             self.count_memory()
             if local.build or self.backlog_size():
-                raise CommandError(NOT_READY)
+                return False
         if local.has_failed:
             raise CommandError(INCOMPLETE)
         if self._deadlines.count_before(self._keyspace.context.leader_ms):
             raise LogTimeBehind
+        return True
 
     def drain(self, work_max: int) -> int:
         """Shrink the backlog with at most about `work_max`; return the work done."""

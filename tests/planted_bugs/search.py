@@ -23,8 +23,8 @@ BUGS = [
         "search/indexer.py",
         [
             (
-                "is_in_long_build():\n            raise CommandError(NOT_READY)",
-                "is_in_long_build():\n            return",
+                "is_in_long_build():\n            return False",
+                "is_in_long_build():\n            return True",
             )
         ],
     ),

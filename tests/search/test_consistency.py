@@ -24,9 +24,9 @@ def group():
         yield group
 
 
-def fill(client):
+def fill(client, count=MANY):
     script = "for n = 1, ARGV[1] do redis.call('HSET', 'doc:' .. n, 'n', n) end"
-    assert client.call("EVAL", script, "0", str(MANY)) is None
+    assert client.call("EVAL", script, "0", str(count)) is None
 
 
 @pytest.mark.parametrize(
@@ -102,6 +102,28 @@ def test_a_search_that_cannot_wait_for_a_build_fails(client):
     assert client(COUNT) == [MANY]
 
 
+def test_a_script_that_has_written_never_gets_tryagain(client):
+    fill(client)
+    script = f"EVAL \"redis.call('INCR', 'n') return redis.call(unpack(ARGV))\" 0 {COUNT}"
+    _, searched, count = client.pipeline("MULTI", CREATE, script, "GET n", "EXEC")[-1]
+    assert (str(searched)[:31], count) == ("ERR this node is still indexing", b"1")
+
+
+@pytest.mark.parametrize("next_command", [None, "ECHO a", "NOSUCH", "DBSIZE"])
+def test_a_search_that_many_writes_overtake(group, next_command):
+    leader, behind = group.leader(), group.followers()[0]
+    reader = InlineClient(behind)
+    assert reader.pipeline(CREATE, COUNT) == [b"OK", [0]]
+    expected = next_command and reader(next_command)
+    group.delay(leader, behind, 0.1)
+    fill(InlineClient(leader), 3 * MANY)
+    if next_command is None:
+        assert reader(COUNT) == [3 * MANY]
+    else:
+        searched, reply = reader.pipeline(COUNT, next_command)
+        assert (str(searched)[:8], reply) == ("TRYAGAIN", expected or 3 * MANY)
+
+
 def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
     node = group.leader()
     client = InlineClient(node)
@@ -175,6 +197,20 @@ def test_indexes_count_toward_maxmemory(group):
     assert client("SET a 1").startswith("OOM")
     assert client.pipeline(COUNT, "FT.DROPINDEX idx") == [[MANY], b"OK"]
     wait_until(lambda: client("SET a 1") == b"OK")
+
+
+def test_eviction_allows_for_the_memory_that_the_index_frees(group):
+    node = group.leader()
+    client = InlineClient(node)
+    for n in range(300):
+        client.call("HSET", f"doc:{n}", "color", ",".join(f"{n}x{tag}" for tag in range(20)))
+    assert client.pipeline(CREATE, COUNT) == [b"OK", [300]]
+    size = int(node.info("search")["search_used_memory_indexes"])
+    limit = int(node.info("memory")["used_memory"]) - size // 2
+    assert client(f"CONFIG SET maxmemory-policy allkeys-lru maxmemory {limit}") == b"OK"
+    group.advance(1)
+    assert int(node.info("memory")["used_memory"]) <= limit
+    assert 140 < client(COUNT)[0] == client("DBSIZE") < 250
 
 
 def test_only_database_0_has_indexes(client):

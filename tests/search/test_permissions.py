@@ -59,6 +59,17 @@ def test_the_other_commands_need_them_too(group):
     assert client("FT.CREATE own PREFIX 1 doc: SCHEMA n TAG") == b"OK"
 
 
+def test_a_denial_names_the_prefixes_and_is_logged(group):
+    set_rules(group, "+@all ~doc:*")
+    admin = InlineClient(group.leader())
+    assert InlineClient(group.leader(), "ann pw")(SEARCH).endswith("needs %R~doc:* %R~secret:*")
+    assert b"secret:*" in admin("ACL LOG")[0]
+    assert b"'secret:*'" in admin(f"ACL DRYRUN ann {SEARCH}")
+    set_rules(group, "+@all %R~doc:* %R~secret:*")
+    assert admin(f"ACL DRYRUN ann {SEARCH}") == b"OK"
+    assert b"'doc:*'" in admin("ACL DRYRUN ann FT.DROPINDEX idx DD")
+
+
 def test_dd_needs_write_access(group):
     set_rules(group, "+@all ~doc:* %R~*")
     fill(InlineClient(group.leader()))

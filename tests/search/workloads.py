@@ -17,7 +17,7 @@ from tests.simulation.workloads.clients import SimulatedClient
 from tests.simulation.workloads.keys import Call
 
 NO_EXTRA = "ERR this node lacks the extra"
-_REFUSALS = (NO_EXTRA, "TRYAGAIN this node is still indexing")
+_REFUSALS = (NO_EXTRA, "TRYAGAIN this node is still indexing", "ERR this node is still indexing")
 COUNTER = "counter"  # a hash, and its index
 _CREATE_COUNTER = f"FT.CREATE {COUNTER} PREFIX 1 {COUNTER} SCHEMA n NUMERIC".split()
 _CREATIONS = "creations"  # a key that lets WATCH notice FT.CREATE

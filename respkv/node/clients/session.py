@@ -70,6 +70,7 @@ class Session(Client):
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None
         self.blocked: BlockedCallHandle | None = None  # the call that the client is blocked in
+        self.last_search: Argv | None = None  # if it may be run again
         self.monitors = False  # the client has sent MONITOR
         self.user_name = b"default"
         self.permissions: User | None = None  # None: unrestricted

@@ -18,6 +18,7 @@ from respkv.commands.table import (
     ACL_CATEGORIES,
     ADMIN,
     CONNECTION,
+    INDEXED,
     LOADING,
     NOSCRIPT,
     STALE,
@@ -165,6 +166,8 @@ def dryrun(session: Connection, argv: Argv) -> Reply:
     if not found.accepts(len(called)):
         raise WrongArity(found.display_name.encode())
     refusal = user.denial(found, called)
+    if refusal is None and found.flags & INDEXED:
+        refusal = session.node.search.denial(user, called)
     return OK if refusal is None else _DRY_RUN[refusal.kind] % refusal.target
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from respkv.buffers import concatenate
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import BufferLimit
-from respkv.errors import CommandError, TryAgain
+from respkv.errors import CommandError, StillIndexing, TryAgain
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
@@ -364,6 +364,8 @@ class Connection(Dispatcher):
     def reply(self, reply: Reply) -> None:
         """Append one reply, unless CLIENT REPLY suppresses it."""
         if is_error(reply):
+            if isinstance(reply, StillIndexing) and self.node.search.retries(self, reply.argv):
+                return
             self.node.stats.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)

@@ -30,6 +30,8 @@ def search_fields(node: Node) -> dict[str, object]:
     keyspaces = [replica.keyspace for replica in node.replicas()]
     return {
         "search_number_of_indexes": sum([len(each.indexes.by_name) for each in keyspaces]),
-        "search_used_memory_indexes": sum([each.local.search_bytes for each in keyspaces]),
+        "search_used_memory_indexes": sum(
+            [each.local.index_memory.used_bytes for each in keyspaces]
+        ),
         "search_pending_keys": node.search.pending_keys(),
     }

@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import IndexMemory
 from respkv.node.search.extra import import_index
 from respkv.replica.runtime import Runtime
 from respkv.search.indexer import STEP_WORK, FreeSome, Indexer, NewIndex
@@ -92,7 +93,7 @@ class Indexing:
         if self.indexer is not None:
             self.indexer.close()
             self.indexer = None
-            keyspace.local.search_bytes = 0
+            keyspace.local.index_memory = IndexMemory()
 
     def _free(self, free_some: FreeSome) -> None:
         self._runtime.run_steps(0 for _ in iter(free_some, False))

@@ -6,8 +6,10 @@ This only schedules. The command itself makes sure that it misses nothing (`Inde
 from functools import partial
 from typing import Final
 
+from respkv.acl.denial import Denial
+from respkv.acl.user import User
 from respkv.commands.generic.once import checksum_of
-from respkv.commands.table import WRITE, Argv, Command
+from respkv.commands.table import WRITE, Argv, Command, resolve
 from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import record_name
@@ -15,7 +17,12 @@ from respkv.node.node import Node
 from respkv.node.search.backpressure import Backpressure
 from respkv.node.search.drop import SteppedDrop
 from respkv.node.search.indexing import Indexing
-from respkv.search.definitions import DROP_STEP_KEYS, IN_CLUSTER_MODE, deletes_documents
+from respkv.search.definitions import (
+    DROP_STEP_KEYS,
+    IN_CLUSTER_MODE,
+    deletes_documents,
+    index_denial,
+)
 from respkv.wire.reply import Reply
 
 INLINE_KEYS: Final = 16  # the backlog that is left to the command
@@ -38,6 +45,7 @@ class SearchScheduler:
         # By command and index: the clients, and since when the first has waited for the backlog.
         self._waiting: dict[tuple[Command, bytes], tuple[list[Session], int]] = {}
         self._released: Session | None = None  # whose next command is not held again
+        self._is_overdue = False  # nor retried
         node.environment.indexer_of = self.indexing.indexer_of
 
     def tick(self) -> None:
@@ -59,9 +67,16 @@ class SearchScheduler:
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         node = self._node
+        client.last_search = argv if sent is argv and client.transaction is None else None
         if client is self._released:
             self._released = None
+            if self._is_overdue:
+                client.last_search = None
             return False
+        if client.permissions and (denial := self.denial(client.permissions, argv)):
+            context = b"toplevel" if client.transaction is None else b"multi"
+            node.users.log_denial(client, denial.kind, context, denial.target, client.user_name)
+            return False  # the command refuses it, by the ACL at its log position
         if node.in_cluster_mode:
             if client.transaction is None:
                 node.router.answer(client, CommandError(IN_CLUSTER_MODE))
@@ -81,6 +96,24 @@ class SearchScheduler:
         else:
             return False
         return True
+
+    def retries(self, client: Session, argv: Argv) -> bool:
+        """Retry a call during whose ReadIndex round many writes were applied.
+
+        It must be the client's last command, since no later one may overtake it.
+        """
+        command = resolve(argv)
+        if argv is not client.last_search or client.last_command != command.display_name:
+            return False
+        if client.barriers != 1 or client.held or client.is_waiting or client.closing:
+            return False
+        self._defer(client, command, argv)
+        self._node.call_soon(partial(self._wait, client, command, argv[1]))
+        return True
+
+    def denial(self, user: User, argv: Argv) -> Denial | None:
+        node = self._node
+        return None if node.in_cluster_mode else index_denial(node.replica.keyspace, user, argv)
 
     def _defer(self, client: Session, command: Command, sent: Argv) -> None:
         self._node.command_stats.call(command.display_name, -1)  # it is dispatched again
@@ -116,7 +149,7 @@ class SearchScheduler:
                 self._waiting[call] = [each for each in clients if not each.closing], now_ms
             elif is_ready or now_ms - since_ms > WAIT_MS_MAX:
                 for client in self._waiting.pop(call)[0]:
-                    node.call_soon(partial(self._resume, client))
+                    node.call_soon(partial(self._resume, client, not is_ready))
         self._backpressure.update(self.indexing.indexer)
         if not self._is_polling and now_ms - self._backpressure.active_ms < POLLING_MS:
             self._is_polling = True
@@ -126,8 +159,8 @@ class SearchScheduler:
         self._is_polling = False
         self.tick()
 
-    def _resume(self, client: Session) -> None:
-        self._released = client
+    def _resume(self, client: Session, is_overdue: bool) -> None:
+        self._released, self._is_overdue = client, is_overdue
         client.resume()
         self._released = None
 

@@ -44,6 +44,10 @@ class Index:
         """Estimate the memory in use, without space that removed documents left for reuse."""
         return self._memory.used + _EMPTY_FIELD_BYTES * (1 + len(self.schema.fields))
 
+    def mean_document_bytes(self) -> int:
+        """Estimate the memory that removing a document frees."""
+        return self._memory.used // max(1, len(self._documents.ids))
+
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
         if hasattr(self, "_documents"):
