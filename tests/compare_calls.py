@@ -40,6 +40,7 @@ enable-debug-command yes
 
 # Commands that the replayed tests omit, or call only with invalid arguments.
 OTHER_CALLS: Final = """
+    ACL CAT
     ACL LOAD
     ACL LOG 0
     ACL SAVE
@@ -48,6 +49,7 @@ OTHER_CALLS: Final = """
     FUNCTION STATS
     LATENCY DOCTOR
     LATENCY GRAPH command
+    MODULE LIST
     MODULE LOAD x
     MODULE LOADEX x
     MODULE UNLOAD x
@@ -83,6 +85,40 @@ OTHER_CALLS: Final = """
     XGROUP CREATE x g 0
     XREADGROUP GROUP g c STREAMS x >
     XINFO CONSUMERS x g
+"""
+MODULE_CALLS: Final = """
+    FT.CREATE i ON JSON PREFIX 1 j SCHEMA $.s AS s TEXT $.n AS n NUMERIC
+    JSON.SET j $ '{"a":[1,2.5,null],"n":3,"s":"running","b":true}'
+    JSON.MSET j $.o {} j2 $ '{"s":"runs","n":1e3}'
+    JSON.MERGE j $.o '{"k":18446744073709551615}'
+    JSON.ARRAPPEND j $.a 4
+    JSON.ARRINSERT j $.a 1 5
+    JSON.ARRINDEX j $.a 2.5
+    JSON.ARRLEN j $.a
+    JSON.ARRPOP j $.a
+    JSON.ARRTRIM j $.a 1 2
+    JSON.NUMINCRBY j $.n 1
+    JSON.NUMMULTBY j $.n 1.5
+    JSON.NUMPOWBY j $.n 2
+    JSON.OBJKEYS j
+    JSON.OBJLEN j
+    JSON.STRAPPEND j $.s '" shoes"'
+    JSON.STRLEN j $.s
+    JSON.TOGGLE j $.b
+    JSON.TYPE j $..*
+    JSON.RESP j
+    JSON.DEBUG HELP
+    JSON.DEBUG MEMORY j
+    FT.SEARCH i "run @n:[0 +inf]" WITHSCORES
+    JSON.CLEAR j $.a
+    JSON.DEL j $.b
+    JSON.FORGET j $.n
+    JSON.GET j
+    JSON.MGET j j2 $.s
+    FT.INFO i
+    FT._LIST
+    RESPKV.INDEXES
+    FT.DROPINDEX i DD
 """
 CLUSTER_CALLS: Final = """
     CLUSTER ADDSLOTS 1
@@ -157,7 +193,7 @@ class Build:
 
 def data_calls(one: Server, other: Server) -> Compared:
     """Replay the cases of the data command tests, alternating between RESP2 and RESP3."""
-    for number, (_, lines) in enumerate(command_cases()):
+    for number, (_, lines) in enumerate([*command_cases(), *[("", MODULE_CALLS)] * 2]):
         resp = 2 + number % 2
         one.clear()
         other.clear()
