@@ -12,7 +12,8 @@ from tests.manual.generated import ROOT, between
 README = ROOT / "README.md"
 MANUAL = sorted((ROOT / "docs").glob("*.md"))
 DEPLOY = sorted((ROOT / "docs/deploy").glob("*.md"))
-PAGES = [README, ROOT / "CHANGELOG.md", figures_table.RESULTS / "README.md", *MANUAL, *DEPLOY]
+OTHERS = [ROOT / "CHANGELOG.md", ROOT / "tests/README.md", figures_table.RESULTS / "README.md"]
+PAGES = [README, *OTHERS, *MANUAL, *DEPLOY]
 
 
 def anchors(page: Path) -> set[str]:
