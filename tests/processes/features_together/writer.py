@@ -51,7 +51,8 @@ class Writer:
             if key in self._documents and not self._is_cluster:
                 self._search(key)
             self._call("SETEX", f"app:{rng.getrandbits(60)}", 86_400, rng.randbytes(FILLER_BYTES))
-        with pytest.raises(redis.exceptions.NoPermissionError):
+        # After a lost connection, the client reports the refusal as an unknown outcome.
+        with pytest.raises(redis.RedisError, match="no permissions to access"):
             self._call("JSON.SET", "forbidden", "$", "1")
 
     def verify(self) -> str:
