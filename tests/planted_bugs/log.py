@@ -132,7 +132,7 @@ BUGS = [
 """,
                 """\
             self._in_flight = written
-            if len(written.persisted) == 1 and not written.messages:
+            if len(written.replicas) == 1 and not written.messages:
                 self._in_flight = _Written()
                 self._in_flight.lsn = written.lsn
                 self._complete(written)
