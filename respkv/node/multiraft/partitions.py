@@ -256,7 +256,8 @@ class Partitions:
         self._pace.tick()
         self.rounds.tick()
         for beat in self.pairs.beats():
-            self._send_pair(beat)
+            if not self._withholds_from(beat.recipient):
+                self._send_pair(beat)
         self.use_semantics()
         for partition, replica in self.groups.items():
             replica.tick()
@@ -403,8 +404,20 @@ class Partitions:
 
     def send(self, partition: int, message: PeerMessage) -> None:
         """Queue a message to a peer. It is sent when the turn ends."""
+        if isinstance(message, Message) and self._withholds_from(message.recipient):
+            return
         self.network.send(partition, message)
         self._runtime.request_sending()
+
+    def _withholds_from(self, number: int) -> bool:
+        """Return whether a peer gets no Raft messages until it is heard again.
+
+        A follower that receives but cannot send must lose its leader. In replicated mode, it would
+        otherwise keep its clients waiting for that leader's answers.
+        """
+        return (
+            self.router is None and number in self.detector.silent and number not in self._senders
+        )
 
     def flush(self) -> None:
         """Send the turn's messages and read rounds."""

@@ -14,10 +14,9 @@ LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 'dirty
 def depose_frozen(cluster: SimulatedCluster, leader: SimulatedNode) -> None:
     """Replace the leader while it is frozen, so that it does not step down by itself."""
     leader.pause()
-    cluster.advance(3)
     cluster.heal(settle=False)
     cluster.cut(leader, inbound=False)  # so it cannot submit the script again
-    cluster.advance(0.5)
+    cluster.advance(3.5)
     leader.resume()
 
 
