@@ -26,13 +26,16 @@ FLAGS = (
     # Float results are replicated state, and fused multiply-add would make them differ between
     # processors.
     "-ffp-contract=off",
+    # gcc 14 rejects these, so a build with an older compiler must fail too.
+    *("-Werror=int-conversion", "-Werror=incompatible-pointer-types"),
+    "-Werror=implicit-function-declaration",
 )
 # Without a profile: the code layout and inlining of -O2, but not the slowest passes of -O1.
 GCC_FLAGS = (
-    *("-w", "-O1", "-finline-small-functions", "-foptimize-sibling-calls", "-freorder-functions"),
+    *("-O1", "-finline-small-functions", "-foptimize-sibling-calls", "-freorder-functions"),
     *("-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition"),
     *("-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-dse", "-fno-ipa-modref"),
-    # These only save compile time. -w hides warnings, but gcc would still search for them.
+    # These only save compile time.
     *("-Wno-all", "-Wno-stringop-overflow", "-ftrack-macro-expansion=0"),
     *("-fno-asynchronous-unwind-tables", "--param=ggc-min-heapsize=262144"),
 )

@@ -38,10 +38,10 @@ class NodeStorage:
         self.export_in_child: ChildExport | None = None
         # These get a partition and the index of its checkpoint.
         self.before_truncating: Callable[[int, int], Iterable[int | Callable[[], None]]] = (
-            lambda *_: ()
+            lambda _partition, _index: ()
         )
-        self.on_digest_begun: Callable[[int, int], None] = lambda *_: None
-        self.on_digest: Callable[[int, int, str], None] = lambda *_: None
+        self.on_digest_begun: Callable[[int, int], None] = lambda _partition, _index: None
+        self.on_digest: Callable[[int, int, str], None] = lambda _partition, _index, _digest: None
         # Whether a child could still need this partition's log to get its first state.
         self.is_log_needed: Callable[[int], bool] = lambda _: False
         # Whether one on this node does, so that neither a snapshot nor a move may discard that log.
