@@ -1,20 +1,21 @@
 """Builds a faster simulator with mypyc: `python -m tests.simulation.compiled FOLDER`.
 
 The current commit is cloned into the folder, where the product and the simulator are compiled.
-`python -m tests.simulation`, started in that folder, then runs the same histories in less time.
+`python -m tests.simulation`, started in that folder, then takes about half the time.
 """
 
 import os
-import runpy
-import shutil
 import subprocess
 import sys
+import sysconfig
+from concurrent.futures import ThreadPoolExecutor
+from importlib import import_module
 from pathlib import Path
 
 from mypyc.build import mypycify
-from setuptools import Distribution
 
 ROOT = Path(__file__).resolve().parent.parent.parent
+PARTS = 8  # C files, each of which includes several modules
 # The simulator substitutes its own classes for ones that these modules hold or name.
 INTERPRETED = (
     "respkv/network/",
@@ -32,7 +33,8 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
             *("rebalancer", "rollback_guard"),
         )
     ],
-    "respkv/replica/snapshots/manager.py",
+    *[f"respkv/replica/snapshots/{name}.py" for name in ("manager", "reclaimer")],
+    *("respkv/node/runtime/alarms.py", "respkv/node/split/children.py"),
     *[
         f"respkv/simulation/{name}.py"
         for name in ("rng", "host", "machine", "machines", "peers", "world")
@@ -57,32 +59,52 @@ SIMULATOR_MODULES = sorted(
 )
 
 
-def build(folder: Path) -> None:
-    """Clone the project into the folder, or update the clone, and compile the changed modules."""
-    if not folder.exists():
-        subprocess.run(["git", "clone", "-q", ROOT, folder], check=True)
+def clone(folder: Path) -> None:
+    """Enter a clone of the current commit, edited so that it loads a compiled simulator."""
+    edits = {
+        **{name: (f"\n{limit}: Final =", f"\n{limit} =") for name, limit in NOT_CONSTANT.items()},
+        "respkv/compiled.py": (
+            'not name.startswith("respkv.")',
+            'not name.startswith(("respkv.", "tests."))',
+        ),
+        "tests/simulation/__init__.py": ('"""\n', '"""\nimport respkv\n'),
+    }
+    subprocess.run(["git", "clone", "-q", ROOT, folder], check=True)
     os.chdir(folder)
-    subprocess.run(["git", "update-index", "--no-assume-unchanged", *NOT_CONSTANT], check=True)
-    subprocess.run(["git", "fetch", "-q", "origin", "HEAD"], check=True)
-    subprocess.run(["git", "reset", "-q", "--hard", "FETCH_HEAD"], check=True)
-    for name, limit in NOT_CONSTANT.items():
-        path = Path(name)
-        path.write_text(path.read_text().replace(f"\n{limit}: Final =", f"\n{limit} ="))
-    subprocess.run(["git", "update-index", "--assume-unchanged", *NOT_CONSTANT], check=True)
-    for extension in [*Path("respkv").rglob("*.so"), *Path("tests").rglob("*.so")]:
-        extension.unlink()  # its module may not be compiled any more
-    hot: list[str] = runpy.run_path("respkv/_build/hot_modules.py")["hot_modules"]()
-    modules = [name for name in hot if not name.startswith(INTERPRETED)]
-    shutil.rmtree(".mypy_cache", ignore_errors=True)  # mypyc fails on cached class definitions
-    options = ["--config-file=", "--ignore-missing-imports"]
-    extensions = mypycify(
-        [*options, *modules, *ALSO_HOT, *SIMULATOR_MODULES], opt_level="1", separate=True
+    for name, (old, new) in edits.items():
+        text = Path(name).read_text()
+        assert old in text, f"{name} no longer contains {old!r}"
+        Path(name).write_text(text.replace(old, new))
+    subprocess.run(["git", "update-index", "--assume-unchanged", *edits], check=True)
+
+
+def build() -> None:
+    """Compile the clone into one library, with the compiler options of an installation."""
+    sys.path.append("respkv/_build")
+    library = import_module("library")
+    modules = [name for name in library.hot_modules() if not name.startswith(INTERPRETED)]
+    options = ["--config-file=", "--ignore-missing-imports", "--follow-imports=silent"]
+    options += ["--no-site-packages", f"--cache-dir={os.devnull}"]
+    extension, *_ = mypycify(
+        [*options, *modules, *ALSO_HOT, *SIMULATOR_MODULES], multi_file=True, group_name="respkv"
     )
-    command = Distribution({"ext_modules": extensions}).get_command_obj("build_ext")
-    command.inplace, command.parallel = True, os.cpu_count()
-    command.ensure_finalized()
-    command.run()
+    includes = [f"-I{each}" for each in (*extension.include_dirs, sysconfig.get_path("include"))]
+
+    def compile_part(part: int) -> str:
+        source = Path(f"part{part}.c")
+        names = sorted(extension.sources)[part::PARTS]
+        source.write_text("".join(f'#include "{name}"\n' for name in names))
+        flags = [*library.FLAGS, *library.GCC_FLAGS, *includes]
+        subprocess.run(["gcc", "-fPIC", "-c", *flags, source, "-o", f"build/{part}.o"], check=True)
+        source.unlink()
+        return f"build/{part}.o"
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        objects = list(pool.map(compile_part, range(PARTS)))
+    target = f"respkv/respkv__mypyc{sysconfig.get_config_var('EXT_SUFFIX')}"
+    subprocess.run(["gcc", "-shared", *objects, "-o", target], check=True)
 
 
 if __name__ == "__main__":
-    build(Path(sys.argv[1]).resolve())
+    clone(Path(sys.argv[1]).resolve())
+    build()
