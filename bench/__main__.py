@@ -11,12 +11,14 @@ import logging
 import os
 import platform
 import random
+import shlex
 import subprocess
 import sys
 import tempfile
 import time
 import venv
 from collections.abc import Callable, Iterable
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -27,14 +29,15 @@ from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, CPU
-from bench.data_types import TYPES, containers, types
-from bench.elements import ELEMENT, elements
+from bench.data_types import containers, types
+from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
-from bench.faults.pauses import FAULTS, RESUME
+from bench.faults.pauses import FAULTS
 from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
+from bench.http_api.request_rate import request_rate
 from bench.json_documents import json_documents
 from bench.large import huge_commands
 from bench.long_runs import LONG_RUNS
@@ -73,6 +76,7 @@ SCENARIOS = {
     "search-vectors": search_vectors,
     "retries": retries,
     "feed": feed,
+    "http": request_rate,
     "cliffs": cliffs,
     "many-keys": many_keys,
     "overwrites": overwrites,
@@ -106,15 +110,14 @@ def _log_progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def _install(folder: Path, compiled: bool) -> str:
-    """Install this tree into a virtual environment in `folder`; return the path of `respkv`."""
+def install(folder: Path, compilation: str) -> str:
+    """Install this tree in `folder`, with this RESPKV_COMPILE; return the path of `respkv`."""
     program = folder / "bin" / "respkv"
     if not program.exists():
-        _log_progress(f"building respkv {'with' if compiled else 'without'} mypyc in {folder.name}")
+        _log_progress(f"building respkv with RESPKV_COMPILE={compilation} in {folder.name}")
         venv.create(folder, with_pip=True)
-        environment = {**os.environ, "RESPKV_COMPILE": "1" if compiled else "0"}
-        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[search]"]
-        subprocess.run(command, env=environment, check=True)
+        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[bench,search]"]
+        subprocess.run(command, env={**os.environ, "RESPKV_COMPILE": compilation}, check=True)
     return str(program)
 
 
@@ -163,8 +166,8 @@ def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build
     programs = {
         REDIS: lambda: peer_server("redis-8"),
         VALKEY: lambda: peer_server("valkey"),
-        PURE: lambda: _install(folder / "pure", compiled=False),
-        COMPILED: lambda: compiled or _install(folder / "compiled", compiled=True),
+        PURE: lambda: install(folder / "pure", "0"),
+        COMPILED: lambda: compiled or install(folder / "compiled", "1"),
     }
     return [
         Build(name, programs[name](), name in (REDIS, VALKEY))
@@ -183,21 +186,25 @@ def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]
         for line in Path("/proc/cpuinfo").read_text().splitlines()
         if line.startswith("model name")
     ]
+    changes = output("git", "status", "--porcelain", "respkv", "bench", ":!bench/results")
+    shown = [
+        "PATH" if option in ("--compiled", "--environments", "--baseline") else word
+        for option, word in pairwise(sys.argv)
+    ]
     return {
         "date": datetime.date.today().isoformat(),
-        "commit": output("git", "describe", "--always", "--dirty"),
+        "commit": output("git", "describe", "--always") + ("-dirty" if changes else ""),
         "machine": f"{os.cpu_count()} cores, {models[0] if models else platform.machine()}",
         "system": platform.release(),
         "python": platform.python_version(),
         **{
             build.name: output(build.program, "--version").split(" sha=")[0]
             for build in bench.builds
-            if build.is_redis
         },
         **({ETCD: output(bench.etcd, "--version").split("\n")[0]} if bench.etcd else {}),
         "rounds": arguments.rounds,
         "seed": arguments.seed,
-        "command": " ".join(["python -m bench", *sys.argv[1:]]),
+        "command": f"python -m bench {shlex.join(shown)}",
     }
 
 
@@ -266,7 +273,7 @@ def main() -> int:
     parser.add_argument(
         "--environments", type=Path, help="directory in which builds are stored and reused"
     )
-    parser.add_argument("--out", type=Path, help="directory for report.md, results.json and plots")
+    parser.add_argument("--out", type=Path, help="directory for report.md and results.json")
     _add_cpu_options(parser)
     arguments = parser.parse_args()
     report.logger.addHandler(logging.StreamHandler())
@@ -323,49 +330,7 @@ def _save_results(
         arguments.out.mkdir(parents=True, exist_ok=True)
         (arguments.out / "report.md").write_text("\n".join(lines) + "\n")
         (arguments.out / "results.json").write_text(report.as_json(figures, about) + "\n")
-        _plots(figures, arguments.out)
     return lines
-
-
-def _plots(figures: list[Figure], folder: Path) -> None:
-    for policy in ("everysec", "always"):
-        report.plot(
-            figures,
-            lambda figure, policy=policy: (  # type: ignore[misc]
-                figure.unit == "requests/s" and figure.name.endswith(policy)
-            ),
-            f"redis-benchmark -c 50 -d 64 -r 100000, appendfsync {policy}",
-            folder / f"throughput-{policy}.svg",
-        )
-    report.plot(
-        figures,
-        lambda figure: figure.name.startswith(TYPES),
-        "redis-benchmark -c 50 -P 16, appendfsync everysec",
-        folder / "types.svg",
-    )
-    report.plot(
-        figures,
-        lambda figure: figure.name.startswith(ELEMENT),
-        "Server memory per element",
-        folder / "elements.svg",
-    )
-    report.histogram(
-        [figure for figure in figures if figure.name.endswith(RESUME)],
-        "Leader faults: ms until writes to all its keys resume",
-        folder / "faults.svg",
-    )
-    report.plot(
-        figures,
-        lambda figure: "3 nodes" in figure.name and figure.unit == "requests/s",
-        "Three nodes on one machine, every write synced by a majority, 64 bytes",
-        folder / "cluster.svg",
-    )
-    report.plot(
-        figures,
-        lambda figure: figure.name.startswith("longest pause"),
-        "Longest pause seen by one client",
-        folder / "pauses.svg",
-    )
 
 
 if __name__ == "__main__":

@@ -1,10 +1,8 @@
-"""Reports measurements as a table, as JSON and as plots."""
+"""Reports measurements as a table and as JSON."""
 
 import json
 import logging
 import statistics
-from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from bench.harness.driver import Run
@@ -15,7 +13,6 @@ PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
 BASELINE = "baseline"  # another version of respkv, to measure the effect of a change
 FASTEST = "the fastest peer"
-GROUPS_A_ROW = 6  # of bars in a plot
 
 logger = logging.getLogger("bench")
 
@@ -169,74 +166,3 @@ def as_json(figures: list[Figure], about: dict[str, Any]) -> str:
         indent=1,
         ensure_ascii=False,
     )
-
-
-def histogram(figures: list[Figure], title: str, path: Path) -> None:
-    """Draw all rounds of the figures as counts by value, as SVG."""
-    chosen = [figure for figure in figures if any(figure.rounds.values())]
-    if not chosen:
-        return
-    plt = _pyplot()
-    fig, axes = plt.subplots(figsize=(8, 4.2))
-    for figure in chosen:
-        for build, values in figure.rounds.items():
-            label = f"{figure.name.partition(':')[0]}, {build} ({len(values)})"
-            axes.hist(values, bins=30, alpha=0.5, label=label)
-    axes.set_xlabel(chosen[0].unit)
-    axes.set_ylabel("faults")
-    axes.set_title(title, fontsize=10)
-    axes.spines[["top", "right"]].set_visible(False)
-    axes.legend(fontsize=8, frameon=False)
-    fig.tight_layout()
-    fig.savefig(path, metadata={"Date": None})
-    plt.close(fig)
-
-
-def _pyplot() -> Any:
-    import matplotlib
-
-    matplotlib.use("svg")
-    matplotlib.rcParams["svg.hashsalt"] = "respkv"  # equal figures give an equal file
-    import matplotlib.pyplot as plt
-
-    return plt
-
-
-def plot(figures: list[Figure], choose: Callable[[Figure], bool], title: str, path: Path) -> None:
-    """Draw the medians of the chosen figures as bars, one group each, as SVG."""
-    chosen = [figure for figure in figures if choose(figure) and any(figure.rounds.values())]
-    if not chosen:
-        return
-    plt = _pyplot()
-    rows = [chosen[start : start + GROUPS_A_ROW] for start in range(0, len(chosen), GROUPS_A_ROW)]
-    fig, all_axes = plt.subplots(
-        len(rows), figsize=(1.6 + 1.5 * len(rows[0]), 4.2 * len(rows)), squeeze=False
-    )
-    builds = [build for build in BUILDS if any(build in figure.rounds for figure in chosen)]
-    for row, axes in zip(rows, all_axes[:, 0], strict=True):
-        _bars(axes, row, builds)
-    all_axes[0, 0].set_title(title, fontsize=10)
-    all_axes[0, 0].legend(fontsize=8, frameon=False)
-    fig.tight_layout()
-    fig.savefig(path, metadata={"Date": None})
-    plt.close(fig)
-
-
-def _bars(axes: Any, row: list[Figure], builds: list[str]) -> None:
-    width = 0.8 / len(builds)
-    for offset, build in enumerate(builds):
-        positions = [group + offset * width for group in range(len(row))]
-        medians = [figure.median(build) for figure in row]
-        heights = [median or 0.0 for median in medians]
-        color = f"C{BUILDS.index(build)}"  # the same in all plots
-        bars = axes.bar(positions, heights, width * 0.95, label=build, color=color)
-        axes.bar_label(bars, list(map(format_value, medians)), fontsize=6, padding=2)
-    middle = width * (len(builds) - 1) / 2
-    axes.set_xticks(
-        [group + middle for group in range(len(row))],
-        [figure.name.replace(", ", "\n") for figure in row],
-        fontsize=8,
-    )
-    axes.set_ylabel(row[0].unit)
-    axes.spines[["top", "right"]].set_visible(False)
-    axes.margins(y=0.12)

@@ -1,4 +1,4 @@
-"""A standalone server with much data. Each scenario has one round, as it takes minutes."""
+"""A standalone server with much data. Except for `many-keys`, a scenario has one round, as it takes minutes."""
 
 import contextlib
 import os
@@ -28,7 +28,7 @@ def many_keys(bench: Bench) -> list[Figure]:
     found = []
     for keys in bench.keys or SIZES:
         figures = Figures(f"{keys:,} keys")
-        for build in bench.builds:
+        for build in bench.builds * bench.rounds:
             with running(build, bench.scratch, POLICY) as server:
                 _fill_save_restart(server, keys, figures)
         found += figures.all()

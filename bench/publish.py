@@ -1,0 +1,68 @@
+"""`python -m bench.publish`: measures every figure of the README and the manual, and writes them.
+
+It takes about two hours, on a machine that does nothing else. Name runs to repeat only those.
+"""
+
+import argparse
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from bench.__main__ import ROOT, install
+
+WORKLOADS = ("cache", "lock", "job queue", "BullMQ", "Celery")
+_ALONE = "--builds 'respkv compiled' --rounds 3"
+_PEERS = "--builds 'redis-server,valkey-server,respkv compiled' --rounds 3"
+_APPLICATIONS = f"{_PEERS} --workloads '{','.join(WORKLOADS)}' --log-share 0.25 --minutes 3"
+# What follows `python -m bench --only`, by folder of bench/results
+RUNS = {
+    "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 5",
+    "applications": f"applications {_APPLICATIONS}",
+    "applications-replicated": f"applications-replicated {_APPLICATIONS}",
+    "applications-cluster": f"applications-cluster {_APPLICATIONS}",
+    "throughput": f"throughput {_PEERS} --seconds 1.5",
+    "cluster": f"cluster {_PEERS.replace(',respkv', ',etcd,respkv')} --seconds 2",
+    "write-scaling": f"write-scaling {_ALONE}",
+    "many-keys": f"many-keys {_PEERS} --keys 10000000",
+    "elements": f"elements {_PEERS}",
+    "large": f"huge-commands {_PEERS}",
+    "search": f"json,search,search-vectors {_ALONE} --keys 100000",
+    "features": f"retries,feed,http,fixtures {_ALONE}",
+    # Eight of its rounds make one over TLS.
+    "production": "production --builds 'respkv compiled' --rounds 17 --seconds 2.5",
+    "tools": f"backup,migration {_ALONE} --seconds 3",
+}
+
+
+def main() -> int:
+    """Run the benchmarks, and rewrite the tables and plots; return 1 if anything failed."""
+    parser = argparse.ArgumentParser(prog="python -m bench.publish", description=__doc__)
+    parser.add_argument("runs", nargs="*", metavar="RUN", help=f"default: {', '.join(RUNS)}")
+    parser.add_argument(
+        "--compiled",
+        type=Path,
+        help="the `respkv` program of this tree, built with RESPKV_COMPILE=pgo",
+    )
+    arguments = parser.parse_args()
+    if unknown := set(arguments.runs) - RUNS.keys():
+        parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(RUNS)}")
+    failed = []
+    with tempfile.TemporaryDirectory(prefix="respkv-bench-") as scratch:
+        program = arguments.compiled or Path(install(Path(scratch) / "release", "pgo"))
+        for run in arguments.runs or RUNS:
+            places = ["--compiled", str(program.absolute()), "--out", f"bench/results/{run}"]
+            if _module("bench", "--only", *shlex.split(RUNS[run]), *places):
+                failed.append(run)
+    if failed:
+        raise SystemExit(f"no page was changed; repeat python -m bench.publish {' '.join(failed)}")
+    return _module("tests.manual.figures_table", "--write")
+
+
+def _module(*arguments: str) -> int:
+    return subprocess.call([sys.executable, "-m", *arguments], cwd=ROOT)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
