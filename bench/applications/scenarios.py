@@ -32,23 +32,23 @@ class Mode:
     name: str
     respkv: Callable[[Build, Path], RespNodes]
     peer: Callable[[Build, Path], RespNodes]
-    connections: tuple[int, ...]
+    connections: int
 
-    def label(self, workload: str, connections: int) -> str:
+    def label(self, workload: str) -> str:
         """Return the name of a rate figure, with which the names of the others end."""
-        return f"{workload}, {self.name}, {connections} clients"
+        return f"{workload}, {self.name}, {self.connections} clients"
 
 
-STANDALONE = Mode("standalone", OneNode, OneNode, (20,))
-REPLICATED = Mode("replicated", ReplicatedNodes, RedisNodes, (32, 128))
-CLUSTER = Mode("cluster", RespkvNodes, RedisClusterNodes, (128,))
+STANDALONE = Mode("standalone", OneNode, OneNode, 20)
+REPLICATED = Mode("replicated", ReplicatedNodes, RedisNodes, 128)
+CLUSTER = Mode("cluster", RespkvNodes, RedisClusterNodes, 128)
 
 
 class _Plan:
-    """One workload at one number of connections, and its figures."""
+    """One workload and its figures."""
 
-    def __init__(self, mode: Mode, name: str, clients: int, scratch: Path) -> None:
-        label = mode.label(name, clients)
+    def __init__(self, mode: Mode, name: str, scratch: Path) -> None:
+        label, clients = mode.label(name), mode.connections
         self.rate = Figure(label, "units/s")
         self.cpu = Figure(f"CPU per unit: {label}", "µs")
         self.snapshots = Figure(f"snapshots per node and run: {label}", "")
@@ -72,11 +72,7 @@ def applications(mode: Mode, bench: Bench) -> list[Figure]:
     """Measure the rate, the CPU time of all server processes, and the snapshots of each workload."""
     bench.say(f"applications, {mode.name}: preparing the units")
     try:
-        plans = [
-            _Plan(mode, name, clients, bench.scratch)
-            for clients in mode.connections
-            for name in bench.workloads or WORKLOAD_NAMES
-        ]
+        plans = [_Plan(mode, name, bench.scratch) for name in bench.workloads or WORKLOAD_NAMES]
     except RuntimeError as error:  # a program could not be recorded
         raise SystemExit(str(error)) from error
     is_long = bench.until_snapshot or bench.seconds > SHARED_SERVERS_SECONDS_MAX

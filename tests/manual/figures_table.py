@@ -105,19 +105,19 @@ def _backup(figure: str) -> list[Cell]:
 
 
 def _cpu(workload: str) -> Ratio:
-    return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload, 20)}", min)
+    return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload)}", min)
 
 
 def _standalone(workload: str) -> Ratio:
-    return Ratio("applications", STANDALONE.label(workload, 20))
+    return Ratio("applications", STANDALONE.label(workload))
 
 
-def _replicated(workload: str, clients: int = 128) -> Ratio:
-    return Ratio("applications-replicated", REPLICATED.label(workload, clients))
+def _replicated(workload: str) -> Ratio:
+    return Ratio("applications-replicated", REPLICATED.label(workload))
 
 
 def _cluster(workload: str) -> Ratio:
-    return Ratio("applications-cluster", CLUSTER.label(workload, 128))
+    return Ratio("applications-cluster", CLUSTER.label(workload))
 
 
 _MILLION: Final = "1,000,000 keys and writes, {}"
