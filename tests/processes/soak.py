@@ -1,11 +1,11 @@
-"""A long run of three real nodes, which fails unless memory and file descriptors stay flat.
+"""A long run of three real nodes, which fails unless memory, descriptors and disk use stay flat.
 
-    python -m tests soak --minutes 60
+    python -m tests soak --minutes 60 [--cluster]
 
-The data keeps its size, while clients connect and leave, cancel blocking calls, and send scripts
-that never repeat. Leaders are paused and killed. A restart hides leaks, so only one node is ever
-killed. For each process, the last quarter of the run is compared with the second; the first is for
-caches to fill.
+The data keeps its size, which exceeds the cache. Clients connect and leave, cancel blocking calls,
+and send scripts that never repeat. Leaders are paused and killed. A restart hides leaks, so only one
+node is ever killed. The last quarter of the run is compared with the second; the first is for caches
+to fill.
 """
 
 import argparse
@@ -16,28 +16,37 @@ import statistics
 import tempfile
 import time
 from collections import Counter, defaultdict
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.harness.local_cluster import LocalNode, reset
+from tests.harness.local_cluster import LocalCluster, LocalNode, reset
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.reports import write_report
 from tests.harness.wait import wait_until
-from tests.processes.load.usage import SNAPSHOT_PROCESS, Usage, usages
+from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
 
 MEGABYTES_GROWTH_MAX = 6.0  # allocators and caches move by a few
 DESCRIPTORS_GROWTH_MAX = 4  # a snapshot's pipe, a spare segment, a link that is being replaced
+DISK_GROWTH_MAX = 1.2  # of the peaks, which depend on when compactions and checkpoints coincide
 FAULT_SECONDS_MAX = 60.0
 FAULTS_MIN = 8
-KEYS = 100
+KEYS = 100  # for each tag
+TAGS = [f"{{{number}}}" for number in range(20)]
 BLOCKING_CALLS = (
-    "BLPOP jobs 0",
-    "BLMOVE jobs taken LEFT RIGHT 0",
-    "BZPOPMIN ranked 0",
-    "XREAD BLOCK 0 STREAMS events $",
+    "BLPOP {0}jobs 0",
+    "BLMOVE {0}jobs {0}taken LEFT RIGHT 0",
+    "BZPOPMIN {0}ranked 0",
+    "XREAD BLOCK 0 STREAMS {0}events $",
 )
 CANCELLATIONS = ("close", "reset", "kill", "unblock")
 
-Samples = dict[str, list[tuple[float, Usage]]]  # by process: (fraction of the run, usage)
+
+@dataclass
+class Samples:
+    """Series of (fraction of the run, value): usage by process, and megabytes by data directory."""
+
+    processes: dict[str, list] = field(default_factory=lambda: defaultdict(list))
+    directories: dict[str, list] = field(default_factory=lambda: defaultdict(list))
 
 
 class Workload:
@@ -48,41 +57,45 @@ class Workload:
         self._random = random.Random(seed)
         self._numbers = itertools.count()
 
-    def round(self, node: LocalNode) -> None:
-        """Run each kind of client work once against this node."""
-        self._write(node)
-        self._run_scripts(node)
-        self._subscribe(node)
+    def round(self, node: LocalNode, tag: str) -> None:
+        """Run each kind of client work once against this node, on the keys with this hash tag."""
+        self._write(node, tag)
+        self._run_scripts(node, tag)
+        self._subscribe(node, tag)
         for cancellation in CANCELLATIONS:
-            self._cancel(node, cancellation)
+            self._cancel(node, tag, cancellation)
 
-    def _write(self, node: LocalNode) -> None:
+    def _write(self, node: LocalNode, tag: str) -> None:
         commands: list[list[bytes | str]] = [
-            ["SET", f"key:{self._random.randrange(KEYS)}", bytes(self._random.randrange(20_000))]
+            [
+                "SET",
+                f"{tag}key:{self._random.randrange(KEYS)}",
+                bytes(self._random.randrange(20_000)),
+            ]
             for _ in range(20)
         ]
-        commands.append(["SET", f"expiring:{next(self._numbers)}", "1", "PX", "100"])
+        commands.append(["SET", f"{tag}expiring:{next(self._numbers)}", "1", "PX", "100"])
         self.done["writes"] += node.pipeline(*commands).count(b"OK")
 
-    def _run_scripts(self, node: LocalNode) -> None:
+    def _run_scripts(self, node: LocalNode, tag: str) -> None:
         scripts = [
             f"return redis.call('SET', KEYS[1], '{next(self._numbers):01000}')" for _ in range(10)
         ]
-        replies = node.pipeline(*[["EVAL", script, "1", "scripted"] for script in scripts])
+        replies = node.pipeline(*[["EVAL", script, "1", f"{tag}scripted"] for script in scripts])
         self.done["scripts"] += replies.count(b"OK")
 
-    def _subscribe(self, node: LocalNode) -> None:
-        name = f"name:{next(self._numbers)}"
+    def _subscribe(self, node: LocalNode, tag: str) -> None:
+        name = f"{tag}name:{next(self._numbers)}"
         with node.raw_client(resp=3) as client:
             client.pipeline("CLIENT TRACKING ON", f"WATCH {name}", f"SUBSCRIBE {name}")
         self.done["subscribers that left"] += 1
 
-    def _cancel(self, node: LocalNode, cancellation: str) -> None:
+    def _cancel(self, node: LocalNode, tag: str, cancellation: str) -> None:
         with node.raw_client() as client:
             client_id = str(client.call("CLIENT", "ID"))
-            client.send_all(self._random.choice(BLOCKING_CALLS))
+            client.send_all(self._random.choice(BLOCKING_CALLS).format(tag))
             if self._random.randrange(2):  # else the cancellation races with the call's commit
-                node.call("SET", "barrier", "1")
+                node.call("SET", f"{tag}barrier", "1")
             if cancellation == "reset":
                 reset(client.socket)
             elif cancellation == "kill":
@@ -92,14 +105,14 @@ class Workload:
         self.done["cancelled blocking calls"] += 1
 
 
-def depose_leader(cluster: LocalReplicated, victim: LocalNode, done: Counter[str]) -> None:
-    """Pause the leader until another node leads; if that is the victim, kill it in turn."""
-    leader = cluster.leader()
+def depose_leader(cluster: LocalCluster, key: bytes, victim: LocalNode, done: Counter[str]) -> None:
+    """Pause a key's leader until another node leads; if that is the victim, kill it in turn."""
+    leader = cluster.leader_of(key)
     others = [node for node in cluster.nodes if node is not leader]
     leader.pause()
-    wait_until(lambda: any(map(_leads, others)))
+    wait_until(lambda: all(cluster.leader_of(key, node) is not leader for node in others))
     done["leaders paused"] += 1
-    if victim in others and _leads(victim):
+    if victim in others and cluster.leader_of(key, victim) is victim:
         victim.kill()
         leader.resume()
         cluster.wait_ready()
@@ -109,38 +122,53 @@ def depose_leader(cluster: LocalReplicated, victim: LocalNode, done: Counter[str
         cluster.resume(leader)
 
 
-def _leads(node: LocalNode) -> bool:
-    return node.info("replication")["role"] == "master"
+def _megabytes_in(directory: Path) -> float:
+    size = 0
+    for path in directory.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            size += path.stat().st_size
+    return size / 2**20
 
 
-def soak(cluster: LocalReplicated, seconds: float, workload: Workload) -> Samples:
-    """Run the workload and the faults; return the processes' usage, sampled between rounds."""
-    samples: Samples = defaultdict(list)
+def soak(cluster: LocalCluster, seconds: float, workload: Workload) -> Samples:
+    """Run the workload and the faults; return the nodes' usage, sampled between rounds."""
+    samples, tags = Samples(), itertools.cycle(TAGS)
     fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
-    victim = cluster.followers()[0]
+    victim = cluster.nodes[-1]
     began = last_fault = time.monotonic()
     while (share := (time.monotonic() - began) / seconds) < 1:
         for number, node in enumerate(cluster.nodes, 1):
             if not node.is_running:
                 raise SystemExit(f"node {number} has exited:\n{node.log_text()[-4000:]}")
+            tag = next(tags)
+            target = (
+                node if isinstance(cluster, LocalReplicated) else cluster.leader_of(tag.encode())
+            )
             with contextlib.suppress(ConnectionError):  # an unknown outcome closes the connection
-                workload.round(node)
+                workload.round(target, tag)
             for usage in usages(node.process.pid):
-                samples[f"node {number} {usage.role}"].append((share, usage))
+                samples.processes[f"node {number} {usage.role}"].append((share, usage))
+            samples.directories[f"node {number}"].append((share, _megabytes_in(node.directory)))
         if time.monotonic() - last_fault >= fault_seconds:
-            depose_leader(cluster, victim, workload.done)
+            depose_leader(cluster, next(tags).encode(), victim, workload.done)
             last_fault = time.monotonic()
     return samples
 
 
+def _compared_quarters(series: list) -> tuple[list, list]:
+    return (
+        [value for share, value in series if 0.25 <= share < 0.5],
+        [value for share, value in series if share >= 0.75],
+    )
+
+
 def judge(samples: Samples) -> tuple[list[str], bool]:
-    """Return a table of the processes, and whether all of them are flat."""
-    lines = ["| process | MB before | MB after | files before | files after | |"]
+    """Return a table of the processes and directories, and whether all of them are flat."""
+    lines = ["| | MB before | MB after | files before | files after | |"]
     lines.append("|---|--:|--:|--:|--:|---|")
     all_flat = True
-    for name, series in sorted(samples.items()):
-        before = [usage for share, usage in series if 0.25 <= share < 0.5]
-        after = [usage for share, usage in series if share >= 0.75]
+    for name, series in sorted(samples.processes.items()):
+        before, after = _compared_quarters(series)
         is_transient = name.endswith(SNAPSHOT_PROCESS)
         if not (before and after):
             lines.append(f"| {name} | | | | | too few samples |")
@@ -158,21 +186,29 @@ def judge(samples: Samples) -> tuple[list[str], bool]:
             f"| {name} | {megabytes[0]:.1f} | {megabytes[1]:.1f} | {files[0]:.0f} | {files[1]:.0f} "
             f"| {'flat' if is_flat else 'GROWS'} |"
         )
+    for name, series in samples.directories.items():
+        before, after = map(max, _compared_quarters(series))
+        is_flat = after <= DISK_GROWTH_MAX * before
+        all_flat = all_flat and is_flat
+        verdict = "flat" if is_flat else "GROWS"
+        lines.append(f"| {name} disk, peak | {before:.1f} | {after:.1f} | | | {verdict} |")
     return lines, all_flat
 
 
 def main() -> int:
-    """Print the table; return 1 unless every process is flat."""
+    """Print the table; return 1 unless everything is flat."""
     parser = argparse.ArgumentParser(prog="python -m tests soak")
     parser.add_argument("--minutes", type=float, default=60)
+    parser.add_argument("--cluster", action="store_true", help="instead of replicated mode")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     arguments = parser.parse_args()
     workload = Workload(arguments.seed)
-    options = ("--snapshot-log-bytes", "48mb")
+    options = ("--snapshot-log-bytes", "48mb", "--cache-memory", "4mb")
+    kind = LocalCluster if arguments.cluster else LocalReplicated
     with (
         tempfile.TemporaryDirectory(prefix="respkv-soak-") as directory,
-        LocalReplicated(Path(directory), *options, default_timeout=True) as cluster,
+        kind(Path(directory), *options, default_timeout=True) as cluster,
     ):
         samples = soak(cluster, arguments.minutes * 60, workload)
     lines, all_flat = judge(samples)
