@@ -86,7 +86,7 @@ class Node(ABC):
         if isinstance(shards, hiredis.ReplyError):
             return []
         found = []
-        for _, slots, _, ((_, _, _, port, *_),) in shards:
+        for _, slots, _, ((_, _, _, port, *_), *_) in shards:
             found += [(*pair, port) for pair in zip(slots[::2], slots[1::2], strict=True)]
         return sorted(found)
 
