@@ -134,7 +134,7 @@ def soak(cluster: LocalCluster, seconds: float, workload: Workload) -> Samples:
     """Run the workload and the faults; return the nodes' usage, sampled between rounds."""
     samples, tags = Samples(), itertools.cycle(TAGS)
     fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
-    victim = cluster.nodes[-1]
+    victim = next(node for node in cluster.nodes if node is not cluster.leader_of(b"any"))
     began = last_fault = time.monotonic()
     while (share := (time.monotonic() - began) / seconds) < 1:
         for number, node in enumerate(cluster.nodes, 1):
