@@ -67,7 +67,7 @@ def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
 
 
 def elements(bench: Bench) -> list[Figure]:
-    """Measure process growth per element. Results hardly vary, so there is one round."""
+    """Measure process growth per element."""
     figures: list[Figure] = []
     plans = [(kind, size) for kind in (*VARIADIC, "stream") for size in (SMALL, LARGE)]
     plans.remove(("HyperLogLog", LARGE))  # a single value of 12 KB

@@ -3,14 +3,12 @@
 python -m tests.manual.figures_table           prints the tables
 python -m tests.manual.figures_table --write   writes the tables into their pages, and redraws the plots
 
-A row gives a figure of a stored run a label for readers. The last table that quotes a run ends with
-the run's version, commit and command.
+A row gives a figure of a stored run a label for readers. `python -m bench.publish` repeats the runs.
 """
 
 import argparse
 import functools
 import json
-import re
 import statistics
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -18,20 +16,21 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE, WORKLOAD_NAMES
+from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE
+from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
+from bench.json_documents import TEXT
+from bench.publish import WORKLOADS
 from bench.report import COMPILED, ETCD, PURE, REDIS, VALKEY
+from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
 from tests.manual.generated import ROOT, replace_between
 
 PAGE: Final = ROOT / "docs" / "performance.md"
-SIZING: Final = ROOT / "docs" / "sizing.md"
 README: Final = ROOT / "README.md"
 PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
 RESPKV_COLORS: Final = ("#1f62d0", "#12968c")
 PEER_COLORS: Final = ("#6b7280", "#9ca3af", "#cbd0d8")
-# The versions that the page names for older runs. Column headings name any other.
-UNLABELLED_VERSIONS: Final = {REDIS: "7.0.15", VALKEY: "8.1.1"}
 
 
 @functools.cache
@@ -96,12 +95,14 @@ def _element(kind: str) -> list[Cell]:
     return _compared("elements", f"memory of an element: {kind}, 1,000,000")
 
 
-def _failover(fault: str) -> list[Cell]:
-    return [Cell("faults", f"{fault}: writes of the leader's keys resume after")]
+def _failover(fault: str, figure: str) -> list[Cell]:
+    columns = (("", COMPILED), ("", VALKEY), (WITH_WAIT, VALKEY))
+    return [Cell("lost-writes", f"{fault}{wait}: {figure}", build) for wait, build in columns]
 
 
-def _backup(figure: str) -> list[Cell]:
-    return [Cell("backup", figure.format(size)) for size in ("one node", "three nodes")]
+def _single(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
+    """Return rows with one figure of respkv each."""
+    return {label: [Cell(run, figure)] for label, figure in figures.items()}
 
 
 def _cpu(workload: str) -> Ratio:
@@ -120,10 +121,24 @@ def _cluster(workload: str) -> Ratio:
     return Ratio("applications-cluster", CLUSTER.label(workload))
 
 
-_MILLION: Final = "1,000,000 keys and writes, {}"
-_TEN_MILLION: Final = "10,000,000 keys and writes, one node"
+_FAILOVER: Final = Table(
+    PAGE,
+    (
+        "one failover under 16 writers",
+        "respkv",
+        "Valkey 9.1 with Sentinel",
+        "the same, with WAIT 1",
+    ),
+    {
+        f"{fault}: {label}": _failover(fault, figure)
+        for label, figure in (("acknowledged writes lost", "lost"), ("pause, ms", "pause"))
+        for fault in (CUT_OFF, KILLED)
+    },
+)
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
 TABLES: Final = {
+    "lost-writes": _FAILOVER._replace(page=README),
+    "failover": _FAILOVER,
     "headline": Table(
         README,
         (
@@ -155,7 +170,7 @@ TABLES: Final = {
                 for ratio in (_cpu(name), _replicated(name), _cluster(name))
                 for cell in (Cell(ratio.run, ratio.figure), ratio)
             ]
-            for name in WORKLOAD_NAMES
+            for name in WORKLOADS
         },
     ),
     "standalone": Table(
@@ -169,15 +184,6 @@ TABLES: Final = {
         },
         "Standalone, 50 clients, appendfsync always: requests per second",
     ),
-    "latency": Table(
-        PAGE,
-        ("latency and startup", *_COMPARED),
-        {
-            "SET median, 1 client, `always`, ms": _compared(".", "SET p50, one client, always"),
-            "SET p99, 1,000 clients, `everysec`, ms": _compared(".", "SET p99, 1,000 connections"),
-            "start of an empty server, ms": _compared(".", "a new server's first answer after"),
-        },
-    ),
     "three-nodes": Table(
         PAGE,
         ("SETs/s", "respkv replicated", "respkv cluster", REDIS, VALKEY, ETCD),
@@ -187,13 +193,26 @@ TABLES: Final = {
         },
         "Three nodes, appendfsync always: SETs per second",
     ),
-    "failover": Table(
+    "write-scaling": Table(
         PAGE,
-        ("fault", "time until writes resume, ms"),
+        ("write capacity", "no pipeline", "pipeline of 16"),
         {
-            "leader killed (`kill -9`)": _failover("kill -9"),
-            "leader frozen (SIGSTOP)": _failover("SIGSTOP"),
-            "leader cut off from its peers": _failover("silent link cut"),
+            f"{name} ÷ {base}": [
+                Cell("write-scaling", ratio_name(name, base, pipeline))
+                for pipeline in REQUESTS_BY_PIPELINE
+            ]
+            for name, base in RATIOS
+        },
+    ),
+    "many-keys": Table(
+        PAGE,
+        ("10,000,000 small keys", *_COMPARED),
+        {
+            label: _compared("many-keys", f"10,000,000 keys: {figure}")
+            for label, figure in {
+                "peak memory without the page cache, MB": "peak anonymous memory of all processes",
+                "restart after a save and `kill -9`, s": "from kill -9 to the first read",
+            }.items()
         },
     ),
     "memory": Table(
@@ -208,34 +227,58 @@ TABLES: Final = {
             "stream entry": _element("stream"),
         },
     ),
-    "backup": Table(
-        SIZING,
-        ("`appendfsync always`", "standalone", "cluster of 3"),
+    "large": Table(
+        PAGE,
+        ("longest wait, ms", *_COMPARED),
         {
-            "longest lag of `follow`, s": _backup("backup follow, {}: longest lag"),
-            "nodes' CPU spent on `follow`, %": _backup(
-                "backup follow, {}: RESPKV.BACKUP in the nodes' CPU"
-            ),
-            "`restore` of 1,000,000 keys, s": _backup(f"restore of {_MILLION}"),
+            name: _compared("large", f"longest wait beside {name} of 1,000,000")
+            for name in ("RPUSH", "SADD", "ZUNIONSTORE", "a script's LRANGE")
         },
     ),
-    "large-backup": Table(
-        SIZING,
-        ("standalone, 10,000,000 keys", "respkv"),
-        {
-            "`restore`, s": [Cell("large-backup", f"restore of {_TEN_MILLION}")],
-        },
+    "search": Table(
+        PAGE,
+        ("measurement", "respkv"),
+        _single(
+            "search",
+            {
+                "JSON.SET of 1 KB: CPU ÷ SET": f"JSON.SET against SET, {len(TEXT):,} bytes, pipeline 1",
+                "JSON.GET: CPU ÷ GET": f"JSON.GET against GET, {len(TEXT):,} bytes, pipeline 1",
+                "tag and range query with 100 matches: CPU, µs": "100,000 documents: CPU of a query, selective intersection",
+                "building that index, s": "100,000 documents: time to build the index",
+                "its memory, MiB": "100,000 documents: reported memory of the index",
+                "KNN with 384 dimensions: CPU, ms": "100,000 vectors: CPU of KNN 10",
+            },
+        ),
     ),
     "other": Table(
         PAGE,
         ("measurement", "respkv"),
-        {
-            "SET rate over TLS relative to TCP, no pipeline, `everysec`": [
-                Cell("production", "rate of SET at -P 1 by TLS")
-            ],
-            "start of the fixture `respkv_server`, ms": [Cell("fixtures", "respkv_server ready")],
-            "start of the fixture `respkv_cluster`, ms": [Cell("fixtures", "respkv_cluster ready")],
-        },
+        _single(
+            "features",
+            {
+                "INCR through `respkv.connect`: server CPU ÷ plain": "CPU, respkv.connect / redis-py, always: INCR",
+                "the same for a pipeline of 100 SETs": "CPU, respkv.connect / redis-py, always: pipeline of 100 SETs",
+                "pipelined SETs/s with the change feed": "feed events, under the same load",
+                "the same without it": "SET, 50 clients, pipelines of 16, feed off",
+                "HTTP GETs/s, 32 connections": "HTTP GET, 32 connections",
+                "HTTP PUTs/s": "HTTP PUT, 32 connections",
+                "start of the fixture `respkv_server`, ms": "respkv_server ready",
+                "start of `respkv_cluster`, ms": "respkv_cluster ready",
+            },
+        )
+        | _single(
+            "production", {"SETs/s over TLS ÷ TCP, no pipeline": "rate of SET at -P 1 by TLS"}
+        )
+        | _single(
+            "tools",
+            {
+                "longest lag of `backup follow` under pipelined SETs, s": "backup follow, one node: longest lag",
+                "`restore` of 1,000,000 keys and as many writes, s": "restore of 1,000,000 keys and writes, one node",
+                "`import` of a file, strings/s": "import of 1,000,000 strings, one node",
+                "cut-over of a live import at 20,000 writes/s, s": "live import at 20,000 writes/s: cut-over without the comparison",
+                "its comparison, keys/s": "live import at 20,000 writes/s: comparison",
+            },
+        ),
     ),
 }
 
@@ -246,48 +289,28 @@ def begin(name: str) -> str:
 
 
 def _number(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
-
-
-def _source(run: str) -> str:
-    """Return a line with the version, commit and command of a run, and a link to its report."""
-    about = _results(run)["about"]
-    command = re.sub(r" --(environments|out) \S+", "", about["command"])
-    command = re.sub(r"--builds (.* compiled)", r'--builds "\1"', command)
-    report = Path("..", "bench", "results", run, "report.md").as_posix()
-    return f"- [Version {about['version']}, commit {about['commit']}]({report}): `{command}`"
+    if value >= 100 or not value:
+        return f"{value:,.0f}"
+    return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
 def _runs(table: Table) -> list[str]:
     return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
 
 
-def _heading(table: Table, column: str) -> str:
-    """Return a column's heading, with a peer's version unless the page names it."""
-    if column not in UNLABELLED_VERSIONS:
-        return column
-    versions = {_results(run)["about"][column].partition("v=")[2] for run in _runs(table)}
-    if versions == {UNLABELLED_VERSIONS[column]}:
-        return column
-    return f"{column} {' and '.join(sorted(versions))}"
-
-
 def markdown(name: str) -> str:
-    """Return a table with its plot and its sources. A page cites each run once."""
+    """Return a table with its plot and its sources."""
     table = TABLES[name]
-    headings = [_heading(table, column) for column in table.columns]
-    lines = [f"| {' | '.join(headings)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
+    lines = [f"| {' | '.join(table.columns)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
     for label, cells in table.rows.items():
         lines.append(f"| {label} | {' | '.join(_number(cell.median()) for cell in cells)} |")
+    versions = " and ".join(sorted({_results(run)["about"]["version"] for run in _runs(table)}))
     if table.page == README:
-        versions = sorted({_results(run)["about"]["version"] for run in _runs(table)})
-        return "\n".join([f"Version {' and '.join(versions)}:", "", *lines])
+        return "\n".join([f"Version {versions}:", "", *lines])
     if table.plot_title:
         lines += ["", f"![bar chart of the table]({PLOTS.name}/{name}.svg)"]
-    later = list(TABLES.values())[list(TABLES).index(name) + 1 :]
-    cited_later = {run for other in later for run in _runs(other)}
-    sources = [_source(run) for run in _runs(table) if run not in cited_later]
-    return "\n".join([*lines, "", *sources]).strip()
+    reports = [f"[{run}](../bench/results/{run}/report.md)" for run in _runs(table)]
+    return "\n".join([*lines, "", f"Version {versions}: {', '.join(reports)}."])
 
 
 def svg(table: Table) -> str:
