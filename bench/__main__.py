@@ -116,7 +116,7 @@ def install(folder: Path, compilation: str) -> str:
     if not program.exists():
         _log_progress(f"building respkv with RESPKV_COMPILE={compilation} in {folder.name}")
         venv.create(folder, with_pip=True)
-        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[bench,search]"]
+        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[bench]"]
         subprocess.run(command, env={**os.environ, "RESPKV_COMPILE": compilation}, check=True)
     return str(program)
 

@@ -5,7 +5,6 @@ import dataclasses
 import statistics
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from functools import partial
 
 from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE, WORKLOAD_NAMES, Mode
@@ -125,7 +124,8 @@ def unit_cpu(mode: Mode, bench: Bench) -> list[Figure]:
                     raise SystemExit(f"{name}, {mode.name}: {error}") from error
                 for clients in bench.clients:
                     by_build = {build: costs[build, clients] for build in builds}
-                    _add_costs(figures, replace(mode, connections=clients).label(name), by_build)
+                    label = dataclasses.replace(mode, connections=clients).label(name)
+                    _add_costs(figures, label, by_build)
                 if name == ALWAYS_WRITES and mode is STANDALONE and few < many:
                     for build in builds:
                         cost = fixed_cost_us(costs[build, few], costs[build, many])
