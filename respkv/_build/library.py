@@ -119,7 +119,7 @@ def with_library(build, with_profile):
         setuptools.setup = plain_setup
 
 
-def _generate(with_profile=False):
+def generate_c(modules):
     """Run mypyc; return an extension with the C files and their include directories."""
     gc.disable()  # collecting mypy's objects takes seconds, also at exit
     from mypyc.build import mypycify
@@ -128,7 +128,12 @@ def _generate(with_profile=False):
     # dependencies.
     options = ["--config-file=", "--no-site-packages", "--ignore-missing-imports"]
     options += ["--follow-imports=silent", f"--cache-dir={os.devnull}"]
-    extension, *_ = mypycify([*options, *hot_modules()], multi_file=True, group_name="respkv")
+    extension, *_ = mypycify([*options, *modules], multi_file=True, group_name="respkv")
     gc.freeze()
+    return extension
+
+
+def _generate(with_profile=False):
+    extension = generate_c(hot_modules())
     extension.sources = write_unity_files(extension.sources, read_functions(with_profile))
     return extension

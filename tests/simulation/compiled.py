@@ -12,8 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 from importlib import import_module
 from pathlib import Path
 
-from mypyc.build import mypycify
-
 ROOT = Path(__file__).resolve().parent.parent.parent
 PARTS = 8  # C files, each of which includes several modules
 # The simulator substitutes its own classes for ones that these modules hold or name.
@@ -57,6 +55,12 @@ SIMULATOR_MODULES = sorted(
     and path.stem
     not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
 )
+# Runs in one process, because the simulator's workers exit without writing a profile.
+TRAINING = """
+from tests.simulation.runs import Cluster, run_seed
+for seed in range(1, 13):
+    run_seed(Cluster, seed, 40)
+"""
 
 
 def clone(folder: Path) -> None:
@@ -78,31 +82,33 @@ def clone(folder: Path) -> None:
     subprocess.run(["git", "update-index", "--assume-unchanged", *edits], check=True)
 
 
-def build() -> None:
-    """Compile the clone into one library, with the compiler options of an installation."""
-    sys.path.append("respkv/_build")
-    library = import_module("library")
-    modules = [name for name in library.hot_modules() if not name.startswith(INTERPRETED)]
-    options = ["--config-file=", "--ignore-missing-imports", "--follow-imports=silent"]
-    options += ["--no-site-packages", f"--cache-dir={os.devnull}"]
-    extension, *_ = mypycify(
-        [*options, *modules, *ALSO_HOT, *SIMULATOR_MODULES], multi_file=True, group_name="respkv"
-    )
+def compile_library(extension, flags: list[str]) -> None:
+    """Compile and link the generated C files."""
     includes = [f"-I{each}" for each in (*extension.include_dirs, sysconfig.get_path("include"))]
 
-    def compile_part(part: int) -> str:
-        source = Path(f"part{part}.c")
+    def compile_part(part: int) -> Path:
+        source, output = Path(f"build/part{part}.c"), Path(f"build/part{part}.o")
         names = sorted(extension.sources)[part::PARTS]
-        source.write_text("".join(f'#include "{name}"\n' for name in names))
-        flags = [*library.FLAGS, *library.GCC_FLAGS, *includes]
-        subprocess.run(["gcc", "-fPIC", "-c", *flags, source, "-o", f"build/{part}.o"], check=True)
-        source.unlink()
-        return f"build/{part}.o"
+        source.write_text("".join(f'#include "{Path(name).resolve()}"\n' for name in names))
+        subprocess.run(["gcc", "-fPIC", "-c", *flags, *includes, source, "-o", output], check=True)
+        return output
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         objects = list(pool.map(compile_part, range(PARTS)))
     target = f"respkv/respkv__mypyc{sysconfig.get_config_var('EXT_SUFFIX')}"
-    subprocess.run(["gcc", "-shared", *objects, "-o", target], check=True)
+    subprocess.run(["gcc", "-shared", *flags, *objects, "-o", target], check=True)
+
+
+def build() -> None:
+    """Compile the clone into one library, with profile-guided optimization."""
+    sys.path.append("respkv/_build")
+    library = import_module("library")
+    modules = [name for name in library.hot_modules() if not name.startswith(INTERPRETED)]
+    extension = library.generate_c([*modules, *ALSO_HOT, *SIMULATOR_MODULES])
+    flags = [*library.FLAGS, *library.GCC_FLAGS]
+    compile_library(extension, [*flags, "-fprofile-generate"])
+    subprocess.run([sys.executable, "-c", TRAINING], check=True)
+    compile_library(extension, [*flags, "-fprofile-use", "-fprofile-correction"])
 
 
 if __name__ == "__main__":
