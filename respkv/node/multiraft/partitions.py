@@ -102,6 +102,7 @@ class Partitions:
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
         self._paused_nodes: set[int] = set()
         self._held: dict[tuple[int, int, int, int], Forward] = {}
+        self._last_serials: dict[int, int] = {}  # of the deleted replicas' batches, by partition
         self._starts = starts
         self._pace = RateLimiter()
         self._node = node
@@ -129,6 +130,8 @@ class Partitions:
             replica.raft.restore_after_removal(
                 deleted.term, deleted.vote, deleted.last_term, deleted.last_index
             )
+        if partition in self._last_serials:
+            replica.proposals.start_after(self._last_serials.pop(partition))
         self._adopt(replica)
         # A late answer to a READ of an earlier process must not match a request of this one.
         replica.raft.read_rounds.last = self._starts << 40
@@ -158,6 +161,7 @@ class Partitions:
         replica, manager = self.groups.pop(partition), self.snapshot_managers.pop(partition)
         if self.replicas.pop(partition, None) is not None:
             self._node.tracking.invalidate_all()  # this node will not see further changes
+        self._last_serials[partition] = replica.proposals.current.serial
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
 

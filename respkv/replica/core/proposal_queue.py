@@ -30,6 +30,11 @@ class ProposalQueue:
         self.has_unproposed = False
         self.has_older_term = False
 
+    def start_after(self, serial: int) -> None:
+        """In a new queue, continue the serials of a deleted replica, which clients still hold."""
+        self.done_serial = serial
+        self.current.serial = serial + 1
+
     def seal(self) -> Batch:
         """Queue the current batch and return it; a new current batch takes its place."""
         batch = self.current

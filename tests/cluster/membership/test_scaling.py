@@ -165,3 +165,19 @@ def test_an_invalid_admin_request_changes_nothing(cluster: SimulatedCluster) -> 
             reply = node.call("RESPKV.MEMBERS", *words.split(" "))
             assert isinstance(reply, hiredis.ReplyError), words
     cluster.wait_ready()
+
+
+@pytest.mark.parametrize("earlier", [("SET", "1"), ("BLPOP", "0.001")])
+def test_a_connection_is_served_after_its_partition_has_left_and_returned(earlier) -> None:
+    with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:
+        node = cluster.nodes[0]
+        key, client = cluster.key_led_by(node), node.raw_client()
+        for _ in range(20):
+            client.call(earlier[0], key, earlier[1])
+        assert node.call("SET", key, "kept") == b"OK"
+        for request in ("DRAIN", "ADD"):
+            node.call("RESPKV.MEMBERS", request, address(node))
+            cluster.advance(2)
+            cluster.wait_settled()
+        assert client.call("GET", key) == b"kept"
+        assert client.call("APPEND", key, "!") == 5
