@@ -26,6 +26,7 @@ def serve(
     Raises:
         DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: a fatal error.
     """
+    system.share_heap()
     syncer = SyncHelper(datasync) if system.has_sync_process else Syncer(datasync)
     files = RealFileSystem() if fs is None else fs
 

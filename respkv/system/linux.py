@@ -22,6 +22,7 @@ from respkv.system.posix import Posix
 _libc: Final = ctypes.CDLL(None)
 _SYNC_FILE_RANGE_WRITE: Final = 2
 _PR_SET_PDEATHSIG: Final = 1
+_M_ARENA_MAX: Final = -8
 _MADV_COLLAPSE: Final = 25  # since Linux 6.1
 _HUGE_PAGE_KB: Final = 2_048
 _DENSE: Final = 0.8  # the resident share of a mapping; huge pages would fill its holes
@@ -118,6 +119,11 @@ class Linux(Posix):
                 return file.read(64).strip()
         except OSError:
             return b""
+
+    def share_heap(self) -> None:
+        # glibc has up to eight arenas a core, and each keeps its threads' largest freed buffers.
+        if hasattr(_libc, "mallopt"):
+            _libc.mallopt(_M_ARENA_MAX, 1)
 
     def use_huge_pages(self) -> None:
         with suppress(OSError):

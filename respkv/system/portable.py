@@ -172,6 +172,9 @@ class System(ABC):
         """Return how much memory the machine has; 0: unknown."""
         return 0
 
+    def share_heap(self) -> None:
+        """Make all threads allocate from one heap; call it before any thread starts."""
+
     def use_huge_pages(self) -> None:
         """Move this process's densely used memory to huge pages; the system may ignore this."""
 
