@@ -19,7 +19,7 @@ class LogClient:
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
-        self.is_dropped = False  # see `LogWriter.drop`
+        self.is_dropped = False  # it is being deleted, and gets no `flush` or `advance`
         self.is_touched = False  # `flush` will be called when the turn ends
         self.is_due = False  # `advance` will be called when the turn ends
         self.last_added: Entry | None = None  # of the batch that is being collected
@@ -146,18 +146,10 @@ class LogWriter:
         self._runtime.request_end_of_turn()
 
     def drop(self, replica: LogClient, then: Callable[[], None]) -> None:
-        """Delete a partition from the log; call `then` once that is durable.
-
-        The replica is never called again.
-        """
+        """Delete the log of a replica that `is_dropped`; call `then` once that is durable."""
         for written in (self._collected, self._in_flight):
             if written is not None:
                 written.messages = [each for each in written.messages if each[0] is not replica]
-        for touched in (self._touched, self._touched_when_synced):
-            if replica in touched:
-                touched.remove(replica)
-        replica.is_touched = False
-        replica.is_dropped = True
         replica.last_added = replica.last_written = None
         self._wal.drop_partition(replica.partition)
         self._has_records = True
@@ -174,8 +166,9 @@ class LogWriter:
         touched, self._touched = self._touched, []
         for replica in touched:
             replica.is_touched = False
-            replica.flush()
-            self._make_due(replica)
+            if not replica.is_dropped:
+                replica.flush()
+                self._make_due(replica)
         self._write()
         for replica in self._due:
             replica.is_due = False

@@ -667,8 +667,7 @@ class Replica(WritePath):
         return runs
 
     def _prefetched(self) -> None:
-        if not self.is_dropped:
-            self.log_writer.touch(self)
+        self.log_writer.touch(self)
 
     def _sweep_prefetched(self) -> None:
         if not self.is_dropped:

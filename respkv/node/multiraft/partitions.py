@@ -161,6 +161,7 @@ class Partitions:
         replica, manager = self.groups.pop(partition), self.snapshot_managers.pop(partition)
         if self.replicas.pop(partition, None) is not None:
             self._node.tracking.invalidate_all()  # this node will not see further changes
+        replica.is_dropped = True  # at once, although its files may be in use for a while
         self._last_serials[partition] = replica.proposals.current.serial
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)

@@ -1,5 +1,7 @@
 """Failures around the last step of a split that random faults reach too rarely."""
 
+from itertools import count
+
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import LOWER, UPPER, assert_filled, fill, one_partition
 from tests.harness.wait import wait_until
@@ -99,3 +101,24 @@ def test_a_split_does_not_fill_the_disks_of_followers():
         for node in followers:
             node.machine.disk.capacity *= 4
         wait_for_split(cluster, 2)
+
+
+def test_a_replica_that_is_being_deleted_does_not_split():
+    with one_partition(count=4) as cluster:
+        fill(cluster)
+        leader = cluster.leader_of(UPPER)
+        node = next(at for at in cluster.nodes if at is not leader and at.machine.partitions)
+        partitions = node.machine.member.partitions
+        replica, job = partitions.replicas[0], partitions.snapshot_managers[0].repair.job
+        replica.awaits_record = True  # stores the split's entries, but does not apply them yet
+        job.start((0 for _ in count()), lambda: True, lambda: None)  # delays the deletion
+        request_split(cluster, 2)
+        cluster.advance(3)
+        leader.call("RESPKV.MEMBERS", "DRAIN", f"127.0.0.1:{node.port}")
+        while 0 in partitions.replicas:
+            cluster.advance(0.1)
+        replica.awaits_record = False
+        replica.log_writer.touch(replica)  # as the end of a disk read does
+        cluster.advance(1)
+        assert node.call("PING") == b"PONG"
+        assert_filled(cluster)
