@@ -1,6 +1,7 @@
 """The build reuses its library only for the same inputs, and optimizes the request path."""
 
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from types import CodeType
@@ -66,6 +67,17 @@ def test_a_library_whose_source_changed_meanwhile_is_not_kept(module: Path) -> N
         build_cached(LIBRARY, ["gcc -O2"], build)
     module.write_text("LIMIT = 1")
     assert install("whole") == "whole"
+
+
+def test_every_data_file_is_packaged() -> None:
+    root = Path(__file__).parents[1]
+    package = root / "respkv"
+    setuptools = tomllib.loads((root / "pyproject.toml").read_text())["tool"]["setuptools"]
+    packaged = {
+        path for each in setuptools["package-data"]["respkv"] for path in package.glob(each)
+    }
+    others = set(package.rglob("[!.]*.*")) - packaged
+    assert [path for path in others if ".py" not in path.name and path.suffix != ".md"] == []
 
 
 def listed() -> set[str]:
