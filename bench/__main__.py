@@ -28,8 +28,8 @@ from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
+from bench.containers import containers
 from bench.cpu.scenarios import CONTROL, CPU
-from bench.data_types import containers, types
 from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
 from bench.faults.pauses import FAULTS
@@ -63,12 +63,12 @@ from tests.harness.reference_programs import (
     reference_server,
 )
 
-DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
     **APPLICATIONS,
     **CPU,
     **ONE_NODE,
-    **DATA_TYPES,
+    "elements": elements,
+    "containers": containers,
     "small-values": small_values,
     "field-expiry": field_expiry,
     "json": json_documents,

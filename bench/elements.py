@@ -75,7 +75,7 @@ def elements(bench: Bench) -> list[Figure]:
         figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes")
         figures.append(figure)
         bench.say(figure.name)
-        for build in bench.builds * bench.rounds:
+        for build in bench.builds_of_all_rounds():
             commands = _commands(kind, size) if (kind, size) in plans else _strings()
             figure.add(build.name, _growth(bench, build, commands) / TOTAL)
             figure.commands[build.name] = build.command_line(POLICY, *no_snapshots(build))

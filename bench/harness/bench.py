@@ -43,6 +43,10 @@ class Bench:
         first = number % len(self.builds) if self.builds else 0
         return self.builds[first:] + self.builds[:first]
 
+    def builds_of_all_rounds(self) -> list[Build]:
+        """Return the builds of one round after the other."""
+        return [build for number in range(self.rounds) for build in self.builds_of_round(number)]
+
     def respkv_builds(self) -> list[Build]:
         """Return the builds of respkv, without Redis and Valkey."""
         return [build for build in self.builds if not build.is_redis]

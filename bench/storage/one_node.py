@@ -28,7 +28,7 @@ def many_keys(bench: Bench) -> list[Figure]:
     found = []
     for keys in bench.keys or SIZES:
         figures = Figures(f"{keys:,} keys")
-        for build in bench.builds * bench.rounds:
+        for build in bench.builds_of_all_rounds():
             with running(build, bench.scratch, POLICY) as server:
                 _fill_save_restart(server, keys, figures)
         found += figures.all()
