@@ -122,6 +122,10 @@ class Checkpointer:
         self._is_urgent |= is_urgent or self.is_wanted
         self._begin_if_due()
 
+    def hurry(self) -> None:
+        """Make a running checkpoint urgent, so that it soon replaces the last one."""
+        self._is_urgent |= self.job.is_running
+
     def follow(self, index: int) -> None:
         """Take a digest at the same entry as the leader, unless it is too late for that."""
         held_ms = 3 * DIGEST_NOTICE_MS if index == DIGEST_SOON else 0
@@ -268,7 +272,7 @@ class Checkpointer:
         raft, storage = self._replica.raft, self._storage
         behind = self._followers_behind(index)
         lagging = behind.keys() - raft.silent_peers()
-        if self._is_urgent:
+        if self._is_urgent or self._is_rewriting or self.must_rewrite:
             waited_ms = self._replica.runtime.monotonic_ms() - self._requested_ms
             return bool(lagging) and waited_ms < FOLLOWER_WAIT_MS
         if lagging or self.is_sending:  # loading a large value makes a follower silent

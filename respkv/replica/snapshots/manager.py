@@ -236,6 +236,7 @@ class SnapshotManager:
     def _exported(self, ok: bool) -> None:
         self._is_exporting = False
         if not ok:
+            self.checkpointer.hurry()  # it would wait for the follower that waits for this export
             self._export_after_ms = self._replica.runtime.monotonic_ms() + EXPORT_RETRY_MS
 
     def _start_sending(self, peer: int, state: SnapshotName) -> None:

@@ -247,3 +247,22 @@ def test_debug_of_a_damaged_key_replies_and_the_connection_continues(cluster, be
     assert str(reply).startswith("TRYAGAIN")
     assert last == b"PONG"
     assert_repaired(cluster, leader)
+
+
+@pytest.mark.parametrize("is_overwritten", [False, True])
+def test_a_follower_that_needs_a_snapshot_does_not_delay_the_leaders_repair(
+    cluster, is_overwritten
+):
+    leader, lagging = cluster.leader(), cluster.followers()[0]
+    lagging.kill()
+    leader.call("SET", "late", "1")
+    save(cluster)
+    if is_overwritten:  # only the checkpoint has the damaged record
+        leader.call("SET", KEY, "new")
+        flip(leader)
+    else:
+        leader.machine.disk.flip_bit(paths(leader, "index-0-")[0], 200)
+    leader.call("SET", "late", "2")
+    lagging.launch()
+    cluster.advance(15)
+    assert lagging.call("GET", "late") == b"2"
