@@ -48,6 +48,8 @@ def call_of(
     def on_block(is_blocked: bool) -> None:
         if not is_blocked:
             observed.blocked_at = UNKNOWN
+            if world.now <= observed.expired:  # it is logged again, however long that takes
+                observed.expired = UNKNOWN
             return
         observed.blocked_at = world.now
         shortest, longest = [waits_ms * share * MILLISECOND // 1000 for share in TIMEOUT_PER_MILLE]
