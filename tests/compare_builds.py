@@ -1,6 +1,7 @@
 """Checks that the interpreted and the compiled build reach the same state from the same log.
 
-`python -m tests.compare_builds` replays random commands with both installed builds.
+`python -m tests.compare_builds` replays random commands with both installed builds. It also checks
+that a keyspace leaves no memory behind.
 """
 
 import os
@@ -8,7 +9,7 @@ import subprocess
 import sys
 
 PROGRAM = r"""
-import os
+import gc, os, tracemalloc
 import respkv
 assert respkv.is_compiled == (os.environ["RESPKV_COMPILED"] == "yes"), "nothing is compiled here"
 from respkv.clock import SeededRng
@@ -42,15 +43,28 @@ def commands(rng):
         [b"SORT", b"l" + key, b"ALPHA", b"STORE", b"o"],
     )
 
-rng = SeededRng(2026)
-keyspace = Keyspace(16)
-for index in range(1, 20_001):
-    chosen = commands(rng)
-    payload = b"".join(encode_command(chosen[rng.below(len(chosen))]) for _ in range(3))
-    apply_entry(keyspace, Entry(1, index, 1_700_000_000_000 + 20 * index, payload))
-print(state_digest(keyspace).hex())
-copy = load_state(dump_state(keyspace))
-assert state_digest(copy) == state_digest(keyspace)
+def replay(entries):
+    rng = SeededRng(2026)
+    keyspace = Keyspace(16)
+    for index in range(1, entries + 1):
+        chosen = commands(rng)
+        payload = b"".join(encode_command(chosen[rng.below(len(chosen))]) for _ in range(3))
+        apply_entry(keyspace, Entry(1, index, 1_700_000_000_000 + 20 * index, payload))
+    copy = load_state(dump_state(keyspace))
+    assert state_digest(copy) == state_digest(keyspace)
+    return state_digest(keyspace).hex()
+
+def memory_after_replays():
+    for _ in range(4):
+        replay(100)
+    gc.collect()
+    return tracemalloc.get_traced_memory()[0]
+
+digest = replay(20_000)
+tracemalloc.start()
+before, after = memory_after_replays(), memory_after_replays()
+assert after - before < 16_000, f"{after - before} bytes have leaked"
+print(digest)
 """
 
 

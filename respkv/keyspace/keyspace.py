@@ -772,6 +772,10 @@ class Keyspace:
         self.peek(key)  # under semantics 3 this may count the change of an expired key
         return 0 <= deadline_ms < self.now_ms or self.counter(db, key) != counter
 
+    def load_counters(self, counters: list[int]) -> None:
+        """Replace `counters`. mypyc 2.5 leaks a `vec` that interpreted code assigns."""
+        self.counters = vec[u64](counters)
+
     def counter_number(self, key: bytes) -> int:
         """Return the index in `counters` for `key` of the selected database."""
         return _crc32(key, self._counter_seed) & COUNTER_MASK

@@ -5,9 +5,6 @@ from contextlib import ExitStack
 from itertools import chain
 from typing import Final, NamedTuple
 
-from librt.vecs import vec
-from mypy_extensions import u64
-
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cluster_wide.versioned import VersionedState
@@ -98,7 +95,7 @@ def load_state_incrementally(
             now_ms, databases, counters = chunk_format.read_header(chunk)
             keyspace = Keyspace(databases, backing)
             keyspace.now_ms = keyspace.context.leader_ms = now_ms
-            keyspace.counters = vec[u64](counters)
+            keyspace.load_counters(counters)
             reader = chunk_format.Reader(keyspace.databases)
         elif joined := reader.join(chunk):
             if section := _SECTION_OF_TAG.get(joined[:1]):
