@@ -71,40 +71,40 @@ class Result:
 
 
 class UseOrder:
-    """Records by client, least recently used first. An OrderedDict is too slow to copy at a split."""
+    """A dict by client, least recently used first. An OrderedDict is too slow to copy at a split."""
 
-    def __init__(self, records: "dict[bytes, Record]") -> None:
-        self.records = records
+    def __init__(self, by_client: dict[bytes, Any]) -> None:
+        self.by_client = by_client
         self._oldest: dict[bytes, None] = {}  # a dict scans its deleted entries to find the first
 
     def copy(self) -> "UseOrder":
-        """Return a copy that shares the records."""
-        return UseOrder(self.records.copy())
+        """Return a copy that shares the values."""
+        return UseOrder(self.by_client.copy())
 
-    def oldest(self) -> "Record":
-        """Return the first record."""
+    def oldest(self) -> bytes:
+        """Return the first client."""
         if not self._oldest:
-            self._oldest = dict.fromkeys(islice(self.records, OLDEST_CACHED))
-        return self.records[next(iter(self._oldest))]
+            self._oldest = dict.fromkeys(islice(self.by_client, OLDEST_CACHED))
+        return next(iter(self._oldest))
 
-    def remove(self, client: bytes) -> "Record":
-        """Remove a record and return it."""
+    def remove(self, client: bytes) -> object:
+        """Remove a client and return its value."""
         if client in self._oldest:
             del self._oldest[client]
-        record = self.records[client]
-        del self.records[client]
-        return record
+        value = self.by_client[client]
+        del self.by_client[client]
+        return value
 
     def move_to_end(self, client: bytes) -> None:
-        """Make a record the most recently used."""
-        self.records[client] = self.remove(client)
+        """Make a client the most recently used."""
+        self.by_client[client] = self.remove(client)
 
 
 class Quota:
     """The records that can evict each other: those of one user."""
 
     def __init__(self, forgotten: Forgotten) -> None:
-        self.clients = UseOrder({})
+        self.clients = UseOrder({})  # without their records, which would make a reference cycle
         self.forgotten = forgotten
         self.size = 0  # without `large_size`
         self.large_size = 0
@@ -228,7 +228,7 @@ class Requests:
 
     def has_expired(self, now_ms: int) -> bool:
         """Return whether the oldest record is due to be forgotten."""
-        return self.size != 0 and self._order.oldest().used_ms + KEPT_MS < now_ms
+        return self.size != 0 and self.records[self._order.oldest()].used_ms + KEPT_MS < now_ms
 
     def forget_oldest(self, unix_ms: int) -> None:
         """Drop the least recently used record."""
@@ -282,7 +282,6 @@ class Requests:
     def _own_copy(self, record: Record) -> Record:
         own = self.records[record.client] = record.copy()
         own.quota = self._quota_of(_user_of(record.client))
-        own.quota.clients.records[own.client] = own
         return own
 
     def _chunks(self, records: Iterable[Record]) -> Iterator[bytes]:
@@ -326,15 +325,16 @@ class Requests:
     def _add_record(self, client: bytes, first: int) -> Record:
         quota = self._quota_of(_user_of(client))
         record = self.records[client] = Record(client, first, quota)
-        quota.clients.records[client] = record
+        quota.clients.by_client[client] = None
         quota.size += RECORD_BYTES + len(client)
         self.size += RECORD_BYTES + len(client)
         return record
 
-    def _forget(self, record: Record, unix_ms: int) -> None:
+    def _forget(self, client: bytes, unix_ms: int) -> None:
+        record = self.records[client]
         if record.quota.is_replaced:
             record = self._own_copy(record)
-        client, quota = record.client, record.quota
+        quota = record.quota
         self._order.remove(client)
         quota.clients.remove(client)
         self._client, self._record = b"", None
@@ -358,7 +358,8 @@ class Requests:
 
     def _drop_large_replies(self, quota: Quota) -> None:
         """Free a quarter of the limit. The records stay, so that running pipelines can go on."""
-        for record in quota.clients.records.values():
+        for client in quota.clients.by_client:
+            record = self.records[client]
             if record.size > LARGE_BYTES:
                 self._drop_replies(self._changeable(record))
                 if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:

@@ -80,7 +80,7 @@ class SnapshotManager:
     def close(self, then: Callable[[], None]) -> None:
         """Stop when the replica leaves this node; call `then` once nothing uses its files."""
         self.saved.is_closed = True
-        self.saved.file_set.on_damage = None
+        self.repair.close()
         for sender in self._senders.values():
             sender.source.close()
         self.checkpointer.tick()

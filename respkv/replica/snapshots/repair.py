@@ -49,6 +49,11 @@ class Repair:
         if replica.damage is not None:  # at startup
             self.begin(replica.damage)
 
+    def close(self) -> None:
+        """Ignore further damage, and break the reference cycles through both callbacks."""
+        self._saved.file_set.on_damage = None
+        self._rebuild = lambda: None
+
     @property
     def has_peers(self) -> bool:
         """Whether another node could lead the partition."""

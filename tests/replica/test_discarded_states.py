@@ -1,0 +1,48 @@
+"""Discarded states are freed by reference counting, since the server never collects old objects."""
+
+import gc
+from collections import Counter
+
+import pytest
+
+from tests.cluster.split.splits import split
+from tests.harness.simulated import SimulatedCluster
+
+COMMANDS = (
+    "RESPKV.ONCE client 1 INCR {k}counter",
+    "XGROUP CREATE {k}stream group 0 MKSTREAM",
+    "XADD {k}stream * field value",
+    "XREADGROUP GROUP group consumer STREAMS {k}stream >",
+    "HSETEX {k}hash EX 1000 FIELDS 1 field value",
+)
+HOLD_DATA = ("respkv.keyspace.", "respkv.entry")
+
+
+def save(cluster, node):
+    assert node.call("SAVE") == b"OK"  # its digest opens the checkpoint as another keyspace
+
+
+def drain(cluster, node):
+    assert isinstance(node.call("RESPKV.MEMBERS", "DRAIN", f"127.0.0.1:{node.port}"), bytes)
+
+
+def split_in_two(cluster, node):
+    split(cluster, 2)
+
+
+@pytest.mark.parametrize("discard", [save, drain, split_in_two])
+def test_no_data_remains_in_a_reference_cycle(discard):
+    with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
+        node = cluster.leader_of(b"k")
+        assert not any(isinstance(reply, Exception) for reply in node.pipeline(*COMMANDS))
+        gc.collect()
+        gc.set_debug(gc.DEBUG_SAVEALL)
+        try:
+            discard(cluster, node)
+            cluster.advance(5)
+            gc.collect()
+            kinds = Counter(f"{type(at).__module__}.{type(at).__name__}" for at in gc.garbage)
+        finally:
+            gc.set_debug(0)
+            gc.garbage.clear()
+        assert {name: count for name, count in kinds.items() if name.startswith(HOLD_DATA)} == {}
