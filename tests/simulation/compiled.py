@@ -55,6 +55,11 @@ SIMULATOR_MODULES = sorted(
     and path.stem
     not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
 )
+# For the workers of the directed scenarios, which subclass compiled classes.
+USE_SOURCE = (
+    "import multiprocessing, os; os.environ['RESPKV_COMPILED'] = 'no'; "
+    "multiprocessing.set_start_method('spawn', force=True)"
+)
 # Runs in one process, because the simulator's workers exit without writing a profile.
 TRAINING = """
 from tests.simulation.runs import Cluster, run_seed
@@ -71,8 +76,7 @@ def clone(folder: Path) -> None:
             'not name.startswith("respkv.")',
             'not name.startswith(("respkv.", "tests."))',
         ),
-        # The directed scenarios subclass compiled classes. Many seeds reach their events anyway.
-        "tests/simulation/__main__.py": ("add_rare_events(totals, arguments.jobs)", "pass"),
+        "tests/simulation/__main__.py": ("add_rare_events(", f"{USE_SOURCE}; add_rare_events("),
         "tests/simulation/__init__.py": ('"""\n', '"""\nimport respkv\n'),
     }
     subprocess.run(["git", "clone", "-q", ROOT, folder], check=True)
