@@ -220,15 +220,23 @@ class Host(Runtime):
             return
 
         def complete() -> None:
-            if self.world.now < self.disk_hangs_until:
-                self.later(50 * MILLISECOND, complete)
-                return
             file.datasync()
             self._turn_requested = self._in_turn = True
             self.log_writer.synced(lsn)
             self.end_turn()
 
-        self.later(self.world.between(*self.sync_us), complete)
+        self._use_disk(self.world.between(*self.sync_us), complete)
+
+    def _use_disk(self, delay: int, call: Callable[[], None]) -> None:
+        """Run `call` after a delay, and not while the disk hangs."""
+
+        def attempt() -> None:
+            if self.world.now < self.disk_hangs_until:
+                self._use_disk(50 * MILLISECOND, call)
+            else:
+                call()
+
+        self.later(delay, attempt)
 
     def is_time_up(self, began_ms: int) -> bool:
         """Decide at random whether a running script has used up its time slice."""
@@ -247,13 +255,10 @@ class Host(Runtime):
         """Run a call after a random delay, and `then` after another; the node may crash in between."""
 
         def run() -> None:
-            if self.world.now < self.disk_hangs_until:
-                self.later(50 * MILLISECOND, run)
-            else:
-                failure = failure_of(call)
-                self.later(self.world.between(0, MILLISECOND), lambda: then(failure))
+            failure = failure_of(call)
+            self.later(self.world.between(0, MILLISECOND), lambda: then(failure))
 
-        self.later(self.world.between(*self.sync_us), run)
+        self._use_disk(self.world.between(*self.sync_us), run)
 
     def step_time(self) -> int:
         """Return the delay before the next step, in microseconds."""

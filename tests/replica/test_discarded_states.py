@@ -18,6 +18,11 @@ COMMANDS = (
 HOLD_DATA = ("respkv.keyspace.", "respkv.entry")
 
 
+def count_objects():
+    counts = Counter(map(type, gc.get_objects()))
+    return {kind: counts[kind] for kind in counts if str(kind.__module__).startswith(HOLD_DATA)}
+
+
 def save(cluster, node):
     assert node.call("SAVE") == b"OK"  # its digest opens the checkpoint as another keyspace
 
@@ -36,13 +41,12 @@ def test_no_data_remains_in_a_reference_cycle(discard):
         node = cluster.leader_of(b"k")
         assert not any(isinstance(reply, Exception) for reply in node.pipeline(*COMMANDS))
         gc.collect()
-        gc.set_debug(gc.DEBUG_SAVEALL)
+        gc.disable()
         try:
             discard(cluster, node)
             cluster.advance(5)
+            uncollected = count_objects()
             gc.collect()
-            kinds = Counter(f"{type(at).__module__}.{type(at).__name__}" for at in gc.garbage)
+            assert uncollected == count_objects()
         finally:
-            gc.set_debug(0)
-            gc.garbage.clear()
-        assert {name: count for name, count in kinds.items() if name.startswith(HOLD_DATA)} == {}
+            gc.enable()
