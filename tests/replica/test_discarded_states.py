@@ -37,6 +37,7 @@ def split_in_two(cluster, node):
 
 @pytest.mark.parametrize("discard", [save, drain, split_in_two])
 def test_no_data_remains_in_a_reference_cycle(discard):
+    _of_other_tests = gc.get_objects()  # stay alive, so that their counts do not change
     with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
         node = cluster.leader_of(b"k")
         assert not any(isinstance(reply, Exception) for reply in node.pipeline(*COMMANDS))
