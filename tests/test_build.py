@@ -1,5 +1,7 @@
 """The build reuses its library only for the same inputs, and optimizes the request path."""
 
+import shutil
+import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator
@@ -12,7 +14,7 @@ from bench.training import load
 from bench.training.hot_functions import COMPILED
 from bench.training.line_counter import LineCounter
 from respkv._build.library_cache import build_cached
-from respkv._build.optimization import read_functions
+from respkv._build.optimization import COSTS, PRELUDE, read_functions
 from respkv.commands.table import TABLE
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
@@ -78,6 +80,16 @@ def test_every_data_file_is_packaged() -> None:
     }
     others = set(package.rglob("[!.]*.*")) - packaged
     assert [path for path in others if ".py" not in path.name and path.suffix != ".md"] == []
+
+
+@pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
+@pytest.mark.parametrize("level", COSTS)
+def test_an_instrumented_build_can_call_always_inline_functions(tmp_path: Path, level: str) -> None:
+    """Py_INCREF is one since Python 3.12."""
+    header = "static inline __attribute__((always_inline)) void incref(int *count) { ++*count; }"
+    (tmp_path / "__native_internal_respkv.h").write_text(header)
+    (tmp_path / "unity.c").write_text(PRELUDE + level + " void get(int *at) { incref(at); }")
+    subprocess.run(["gcc", "-c", "-O2", "-fprofile-generate", "unity.c"], cwd=tmp_path, check=True)
 
 
 def listed() -> set[str]:

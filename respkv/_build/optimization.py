@@ -27,9 +27,10 @@ PRELUDE = """\
 #define UNOPTIMIZED __attribute__((optnone, noinline))
 #else
 /* Before version 12, gcc drops the command line's options where it finds `optimize`. */
-#define LEVEL(options) __attribute__((cold, noinline, no_profile_instrument_function, \\
-    optimize(options ",wrapv,fp-contract=off")))
-#define COLD LEVEL("O1,no-tree-dominator-opts,no-tree-pta,no-tree-fre,no-tree-ccp,no-dse," \\
+#define LEVEL(options) __attribute__((cold, noinline, optimize(options ",wrapv,fp-contract=off")))
+/* At -O0, this attribute would keep gcc from inlining Py_INCREF, which is an error. */
+#define COLD __attribute__((no_profile_instrument_function)) \\
+    LEVEL("O1,no-tree-dominator-opts,no-tree-pta,no-tree-fre,no-tree-ccp,no-dse," \\
     "no-tree-dse,no-tree-forwprop,no-tree-copy-prop,no-forward-propagate,no-thread-jumps," \\
     "no-tree-loop-optimize,no-tree-sink,no-if-conversion,no-if-conversion2,no-cprop-registers," \\
     "no-tree-reassoc,no-tree-slsr,no-tree-sra,no-ssa-phiopt,no-shrink-wrap,no-reorder-blocks," \\
