@@ -89,7 +89,8 @@ def test_an_instrumented_build_can_call_always_inline_functions(tmp_path: Path, 
     header = "static inline __attribute__((always_inline)) void incref(int *count) { ++*count; }"
     (tmp_path / "__native_internal_respkv.h").write_text(header)
     (tmp_path / "unity.c").write_text(PRELUDE + level + " void get(int *at) { incref(at); }")
-    subprocess.run(["gcc", "-c", "-O2", "-fprofile-generate", "unity.c"], cwd=tmp_path, check=True)
+    flags = "-O2", "-fprofile-generate", "-fwrapv", "-fno-strict-aliasing", "-ffp-contract=off"
+    subprocess.run(["gcc", "-c", *flags, "unity.c"], cwd=tmp_path, check=True)
 
 
 def listed() -> set[str]:
