@@ -126,7 +126,8 @@ class SnapshotManager:
             replica.snapshot_installed(keyspace, state.index, state.term)
             self.checkpointer.record(state, configuration.encode(), replica.snapshot_recorded)
         else:
-            replica.poison.halt_before(0)
+            if replica.is_diverged:  # a halt before a poison entry stays
+                replica.poison.halt_before(0)
             replica.state_rebuilt(keyspace, state.index, state.term)
 
     def _load(self, state: SnapshotName, loading: Callable[[Backing], Work[None]]) -> None:

@@ -2,6 +2,7 @@
 
 from itertools import count
 
+from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import LOWER, UPPER, assert_filled, fill, one_partition
 from tests.harness.wait import wait_until
@@ -122,3 +123,18 @@ def test_a_replica_that_is_being_deleted_does_not_split():
         cluster.advance(1)
         assert node.call("PING") == b"PONG"
         assert_filled(cluster)
+
+
+def test_an_unsaved_child_stays_halted_before_a_poison_entry():
+    with one_partition() as cluster:
+        leader = cluster.leader_of(UPPER)
+        node = next(at for at in cluster.nodes if at is not leader)
+        node.machine.storage.is_log_needed = lambda _: True  # delays its checkpoints
+        request_split(cluster, 2)
+        cluster.advance(2)
+        marks = node.machine.partitions[1].poison.marks
+        marks[CRASHES], marks[POISON_INDEX] = 2, 100
+        node.kill()
+        cluster.start(node)  # the parent replays the split
+        cluster.advance(2)
+        assert node.machine.partitions[1].poison.halted_before == 100
