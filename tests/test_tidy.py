@@ -266,3 +266,18 @@ def test_planted_bugs_that_are_out_of_date_are_refused() -> None:
     assert not bug.coding_error("    except TypeError:  # source\nE   AssertionError: lost\n")
     bug.expected_error = "TypeError"
     assert bug.coding_error("E   TypeError: None\nE   NameError: old\n") == "NameError: old"
+
+
+def test_no_closure_refers_to_itself() -> None:
+    """It would be a reference cycle, and the server never collects old objects."""
+    functions = (ast.FunctionDef, ast.AsyncFunctionDef)
+    found = [
+        f"{name_of(path)}: {inner.name}"
+        for path in modules()
+        for outer in ast.walk(ast.parse(path.read_text()))
+        if isinstance(outer, functions)
+        for inner in ast.walk(outer)
+        if isinstance(inner, functions) and inner is not outer
+        if any(isinstance(name, ast.Name) and name.id == inner.name for name in ast.walk(inner))
+    ]
+    assert found == []

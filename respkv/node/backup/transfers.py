@@ -17,7 +17,7 @@ class Transfer:
         self.state = saved.base
         self.is_exporting = True
         self.was_read = False
-        self.when_exported: list[Callable[[], None]] = []  # also called after a failure
+        self.when_exported: dict[object, Callable[[], None]] = {}  # by request; also on failure
         self._file: SnapshotFile | None = None
         self._problem = "see the node's log"
         self._runtime = runtime
@@ -60,5 +60,5 @@ class Transfer:
             self._file = SnapshotFile(volume.fs, volume.directory, self.state) if ok else None
         except OSError as error:
             self._problem = str(error)
-        for call in self.when_exported.copy():
+        for call in list(self.when_exported.values()):
             call()

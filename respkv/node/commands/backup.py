@@ -243,11 +243,11 @@ def _snapshot(session: Connection, words: Argv) -> Any:
         return None
     if not transfer.is_exporting:
         return transfer.read_at(offset, REPLY_BYTES)
+    request = object()
 
     def answer() -> None:
-        if answer not in transfer.when_exported:
+        if transfer.when_exported.pop(request, None) is None:
             return
-        transfer.when_exported.remove(answer)
         reply: Reply = CommandError(_EXPORTING)
         if transfer.is_exporting:
             node.backups.prolong_offer(transfer)
@@ -260,7 +260,7 @@ def _snapshot(session: Connection, words: Argv) -> Any:
         node.call_soon(session.resume)
 
     session.wait()
-    transfer.when_exported.append(answer)
+    transfer.when_exported[request] = answer
     node.call_later(EXPORT_SECONDS, answer)
     return LATER
 

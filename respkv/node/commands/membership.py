@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT
@@ -121,17 +122,28 @@ def _submit_admin_request(
         session.node.router.answer(session, reply)
         session.node.call_soon(session.resume)
 
-    def submit(attempts: int) -> None:
-        if cluster.partitions.metadata_leader or not attempts:
-            cluster.metadata.submit(argv, answered)
-        else:  # just after bootstrap, or during an election
-            session.node.call_later(LEADER_POLL_SECONDS, lambda: submit(attempts - 1))
+    def submit() -> None:
+        _await_metadata_leader(session, cluster, lambda: cluster.metadata.submit(argv, answered))
 
     if argv[0] == b"PARTITIONS":
-        check_split(cluster, argv[1:], answered, lambda: submit(LEADER_ATTEMPTS))
+        check_split(cluster, argv[1:], answered, submit)
     else:
-        submit(LEADER_ATTEMPTS)
+        submit()
     return LATER
+
+
+def _await_metadata_leader(
+    session: Connection,
+    cluster: ClusterCoordinator,
+    then: Callable[[], None],
+    attempts: int = LEADER_ATTEMPTS,
+) -> None:
+    """Call `then` when the metadata group has a leader, or after the last attempt."""
+    if cluster.partitions.metadata_leader or not attempts:
+        then()
+    else:  # just after bootstrap, or during an election
+        retry = partial(_await_metadata_leader, session, cluster, then, attempts - 1)
+        session.node.call_later(LEADER_POLL_SECONDS, retry)
 
 
 @command(
