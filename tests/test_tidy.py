@@ -68,6 +68,11 @@ def modules() -> list[Path]:
     return [path for path in PACKAGE.rglob("*.py") if "_build" not in path.parts]
 
 
+def compiled_modules() -> set[Path]:
+    listing = runpy.run_path(str(PACKAGE / "_build" / "hot_modules.py"))
+    return {ROOT / name for name in listing["hot_modules"]()}
+
+
 def imports_of(path: Path) -> set[str]:
     found: set[str] = set()
     for node in ast.walk(ast.parse(path.read_text())):
@@ -159,8 +164,7 @@ def test_the_core_imports_no_io_clock_or_randomness() -> None:
 
 def test_no_interpreted_class_extends_a_compiled_one() -> None:
     """The compiled build would fail when such a class is first instantiated."""
-    folder = PACKAGE / "_build" / "hot_modules.py"
-    compiled = {ROOT / name for name in runpy.run_path(str(folder))["hot_modules"]()}
+    compiled = compiled_modules()
     simulated = set((PACKAGE / "simulation").iterdir())  # they run on the source alone
     for path in set(modules()) - compiled - simulated:
         tree = ast.parse(path.read_text())
@@ -268,16 +272,21 @@ def test_planted_bugs_that_are_out_of_date_are_refused() -> None:
     assert bug.coding_error("E   TypeError: None\nE   NameError: old\n") == "NameError: old"
 
 
-def test_no_closure_refers_to_itself() -> None:
-    """It would be a reference cycle, and the server never collects old objects."""
+def test_no_nested_function_is_a_reference_cycle() -> None:
+    """The server never collects old objects. In a compiled module, use a lambda or `partial`.
+
+    mypyc stores every nested function in its own closure; Python, only one that names itself.
+    """
     functions = (ast.FunctionDef, ast.AsyncFunctionDef)
+    run_at_import = {"command", "container", "serves", "write_command"}
+    compiled = compiled_modules()
     found = [
         f"{name_of(path)}: {inner.name}"
         for path in modules()
         for outer in ast.walk(ast.parse(path.read_text()))
-        if isinstance(outer, functions)
+        if isinstance(outer, functions) and outer.name not in run_at_import
         for inner in ast.walk(outer)
         if isinstance(inner, functions) and inner is not outer
-        if any(isinstance(name, ast.Name) and name.id == inner.name for name in ast.walk(inner))
+        if path in compiled or inner.name in [getattr(node, "id", "") for node in ast.walk(inner)]
     ]
     assert found == []

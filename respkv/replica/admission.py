@@ -115,17 +115,15 @@ class CostEstimator:
         renamed = renamed_key(command, argv)
         if renamed is not None:
             return database.rewrite_bytes(renamed), renamed
-        result_bytes = self._result_bytes
+        return estimate_cost(command, argv, lambda key: self._size_of(keyspace, db, key))
 
-        def size_of(key: bytes) -> int:
-            try:
-                value = database.get(key)
-            except RecordDamaged:
-                value = None  # the command will run on a repaired state
-            held = 0 if value is None else unpacked_memory_of(key, value)
-            return held + result_bytes.get((db, key), 0)
-
-        return estimate_cost(command, argv, size_of)
+    def _size_of(self, keyspace: Keyspace, db: int, key: bytes) -> int:
+        try:
+            value = keyspace.databases[db].get(key)
+        except RecordDamaged:
+            value = None  # the command will run on a repaired state
+        held = 0 if value is None else unpacked_memory_of(key, value)
+        return held + self._result_bytes.get((db, key), 0)
 
     def record(self, serial: int, done_serial: int, db: int, key: bytes, cost: int) -> None:
         """Record the size of a command's result, until no recorded batch is pending."""

@@ -99,18 +99,17 @@ class Principal:
 
     def checking(self, handler: Handler) -> Handler:
         """Wrap a handler so that it rechecks permissions, including those of a script's calls."""
+        return lambda keyspace, argv: self._check_and_run(handler, keyspace, argv)
 
-        def run(keyspace: Keyspace, argv: Argv) -> Reply:
-            call = unwrapped(argv)
-            refusal = self._refusal(keyspace, call)
-            if refusal is not None:
-                raise refusal
-            is_outdated = self.version < keyspace.users.version
-            if is_outdated and resolve_logged(call).flags & AS_USER:
-                return AsUser(self.name, handler)(keyspace, argv)
-            return handler(keyspace, argv)
-
-        return run
+    def _check_and_run(self, handler: Handler, keyspace: Keyspace, argv: Argv) -> Reply:
+        call = unwrapped(argv)
+        refusal = self._refusal(keyspace, call)
+        if refusal is not None:
+            raise refusal
+        is_outdated = self.version < keyspace.users.version
+        if is_outdated and resolve_logged(call).flags & AS_USER:
+            return AsUser(self.name, handler)(keyspace, argv)
+        return handler(keyspace, argv)
 
 
 # The principal of a node's internal commands, and of the logged effects of scripts.

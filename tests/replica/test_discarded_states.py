@@ -5,8 +5,10 @@ from collections import Counter
 
 import pytest
 
+from respkv.wire.streamed_reply import LONG_ITEMS
 from tests.cluster.split.splits import split
-from tests.harness.simulated import SimulatedCluster
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
+from tests.simulation.model.saved_states import misplaced_files
 
 COMMANDS = (
     "RESPKV.ONCE client 1 INCR {k}counter",
@@ -51,3 +53,21 @@ def test_no_data_remains_in_a_reference_cycle(discard):
             assert uncollected == count_objects()
         finally:
             gc.enable()
+
+
+def test_a_reply_to_a_closed_connection_keeps_no_files():
+    with SimulatedReplicatedCluster("--enable-debug-command", "yes") as cluster:
+        node = cluster.leader()
+        assert node.pipeline(f"DEBUG POPULATE {LONG_ITEMS}", "SAVE") == [b"OK", b"OK"]
+        for other in cluster.nodes:
+            cluster.delay(node, other, 0.05)
+        connection = node.connect()  # keeps the server's end referenced
+        connection.sendall(b"KEYS *\r\n")
+        cluster.advance(0.01)
+        connection.reset()
+        cluster.advance(1)
+        assert node.call("FLUSHALL") == node.call("SAVE") == b"OK"
+        cluster.advance(5)
+        assert node.call("SAVE") == b"OK"
+        cluster.advance(1)
+        assert misplaced_files(node.machine) == []

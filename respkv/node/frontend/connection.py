@@ -76,6 +76,7 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._has_eof = False  # EOF has arrived, and its handling is deferred
+        self._is_lost = False
         self._when_answered: Callable[[], None] | None = None
 
     # --- asyncio -----------------------------------------------------------------------------
@@ -337,7 +338,7 @@ class Connection(Dispatcher):
         No reference cycle may remain, as the server never collects old objects. A blocked call
         is cancelled without a reply, so nothing may go on waiting for the client to be answered.
         """
-        self.closing = True
+        self.closing = self._is_lost = True
         self._when_answered = None
         self.multi.end(self)
         self.replies.clear()
@@ -406,6 +407,8 @@ class Connection(Dispatcher):
                 self._append(reply)
 
     def _append(self, reply: Encoded) -> None:
+        if self._is_lost:
+            return  # a streamed reply would never end, and may keep record files from deletion
         self.replies.append(reply)
         if type(reply) is not bytes:
             self._streamed.note_queued()
@@ -542,16 +545,15 @@ class Connection(Dispatcher):
     def call_when_answered(self, call: Callable[[], None]) -> None:
         """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
         self.wait()
-
-        def answered() -> None:
-            call()
-            if self._streamed.is_pending and self._state == DEFERRED:
-                self._state = STREAMING  # its steps must not see the client's later writes
-            else:
-                self.node.call_soon(self.resume)
-
-        self._when_answered = answered
+        self._when_answered = partial(self._call_and_resume, call)
         self._check_answered()
+
+    def _call_and_resume(self, call: Callable[[], None]) -> None:
+        call()
+        if self._streamed.is_pending and self._state == DEFERRED:
+            self._state = STREAMING  # its steps must not see the client's later writes
+        else:
+            self.node.call_soon(self.resume)
 
     def _check_answered(self) -> None:
         call = self._when_answered

@@ -18,7 +18,6 @@ from respkv.commands.table import (
     SCRIPT,
     WRITE,
     Command,
-    Handler,
     lookup,
     resolve_logged,
 )
@@ -246,7 +245,7 @@ class Multi:
         for position, (_, argv, _) in enumerate(transaction.commands):
             error = self._node.users.refusal_in_exec(session, argv)
             if error is not None:
-                transaction.commands[position] = _failing_handler(error), argv, True
+                transaction.commands[position] = partial(_refuse, error), argv, True
         self._encode_again(transaction)
 
     def _publish_with_scripts(self, transaction: Transaction) -> None:
@@ -324,8 +323,5 @@ def _select_after(session: Session, transaction: Transaction, selects: bool) -> 
         session.db = transaction.last_db
 
 
-def _failing_handler(error: CommandError) -> Handler:
-    def refuse(_: Session, argv: Argv) -> Reply:
-        raise error
-
-    return refuse
+def _refuse(error: CommandError, _: Session, argv: Argv) -> Reply:
+    raise error

@@ -4,6 +4,7 @@ import contextlib
 import logging
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.cluster.redirect import redirect
@@ -165,12 +166,12 @@ class Partitions:
         self._last_serials[partition] = replica.proposals.current.serial
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
-
-        def dropped() -> None:
-            manager.remove_all()
-            then()
-
+        dropped = partial(self._remove_files, manager, then)
         manager.close(lambda: self._runtime.log_writer.drop(replica, dropped))
+
+    def _remove_files(self, manager: SnapshotManager, then: Callable[[], None]) -> None:
+        manager.remove_all()
+        then()
 
     def start(self) -> None:
         """Start elections and routing. Each partition's preferred leader campaigns first."""

@@ -569,24 +569,8 @@ class ClusterRouter:
                 self._fan_out(connection, command, argvs[1:])
             return
         reply_order.in_fan_out = True
-
-        def done(reply: Reply) -> None:
-            reply_order.in_fan_out = False
-            if self._reply_orders.get(connection.id) is not reply_order:
-                return  # the client is gone
-            if fan_out.has_unknown and command.flags & WRITE:
-                connection.close_unknown()
-                return
-            for number, part in fan_out.parts.items():
-                if part.written_index:
-                    self._partition_client(
-                        connection, reply_order, number
-                    ).written_index = part.written_index
-            self.answer(connection, reply)
-            self._loop.call_soon(connection.resume)
-
         self._defer(connection, argvs[1:])
-        fan_out = FanOut(
+        fan_out: FanOut = FanOut(
             self.view,
             self.replicas,
             self.shares,
@@ -594,9 +578,31 @@ class ClusterRouter:
             command.with_handler(keys_of_partition) if command.name == b"KEYS" else command,
             argvs[0],
             partial(self._retry_fan_out, self._runtime.monotonic_ms()),
-            done,
+            lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
         fan_out.start(wanted, self._libraries, self._runtime.rng)
+
+    def _end_fan_out(
+        self,
+        connection: Session,
+        reply_order: ReplyOrder,
+        command: Command,
+        fan_out: FanOut,
+        reply: Reply,
+    ) -> None:
+        reply_order.in_fan_out = False
+        if self._reply_orders.get(connection.id) is not reply_order:
+            return  # the client is gone
+        if fan_out.has_unknown and command.flags & WRITE:
+            connection.close_unknown()
+            return
+        for number, part in fan_out.parts.items():
+            if part.written_index:
+                self._partition_client(
+                    connection, reply_order, number
+                ).written_index = part.written_index
+        self.answer(connection, reply)
+        self._loop.call_soon(connection.resume)
 
     # --- replies -----------------------------------------------------------------------------
 

@@ -207,17 +207,10 @@ class Executor:
         """
         if batch.origin is None or batch.state in (ANNOUNCED, RUNNING):
             return True
-
-        def mark_announced() -> Steps[None]:
-            batch.state = ANNOUNCED
-            replica.log_writer.touch(replica)
-            return
-            yield 0
-
         if batch.state == QUEUED:
             batch.state = ANNOUNCING
             answer_forward(replica, batch.origin, BEGUN)
-            self._runtime.run_steps(mark_announced())  # starts after this turn's messages left
+            self._runtime.run_steps(_mark_announced(replica, batch))
         return False
 
     def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
@@ -333,6 +326,14 @@ class Executor:
             done += 1
         del items[:done]
         return outcomes
+
+
+def _mark_announced(replica: ReplicaBase, batch: Batch) -> Steps[None]:
+    """Run as a step, which starts after this turn's messages have left."""
+    batch.state = ANNOUNCED
+    replica.log_writer.touch(replica)
+    return
+    yield 0
 
 
 def _has_ended(run: SpeculativeRun) -> bool:

@@ -24,6 +24,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.expiry import Expirer
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.principal import Principal
 from respkv.replica.runtime import Peers, Runtime
 from respkv.semantics import PAIR_ROUNDS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
@@ -133,26 +134,27 @@ class ReadPath(ReplicaBase):
         if client.barriers:
             client.hold(lambda: self.submit_stale_read(client, handler, argvs))
             return
-        db, principal = client.db, client.principal
-
-        def read(_: object, argv: Argv) -> Reply:
-            if self.is_ahead or self.is_rerouting or db >= len(self.keyspace.databases):
-                return TryAgain()  # this state may never be committed, or may lack the key
-            self.keyspace.context.applying = False
-            self.keyspace.context.leader_ms = self.keyspace.now_ms
-            self.keyspace.select(db)
-            try:
-                return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
-            except ScriptTooSlow:
-                return CommandError(LONG_ON_FOLLOWER)
-            except RecordDamaged:
-                return DataDamaged()
-
+        read = partial(self._read_stale, handler, client.db, client.principal)
         # The client's writes from when this replica was the leader come first.
         if client.batch_serial > self.proposals.done_serial:
             self.join_batch(client, read, argvs, LOCAL)
         else:
             self.reply_all(client, [read(None, argv) for argv in argvs])
+
+    def _read_stale(
+        self, handler: Handler, db: int, principal: Principal, _: object, argv: Argv
+    ) -> Reply:
+        if self.is_ahead or self.is_rerouting or db >= len(self.keyspace.databases):
+            return TryAgain()  # this state may never be committed, or may lack the key
+        self.keyspace.context.applying = False
+        self.keyspace.context.leader_ms = self.keyspace.now_ms
+        self.keyspace.select(db)
+        try:
+            return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
+        except ScriptTooSlow:
+            return CommandError(LONG_ON_FOLLOWER)
+        except RecordDamaged:
+            return DataDamaged()
 
     def submit_watch(self, client: Client, watches: list[Watched], argv: Argv) -> None:
         """Answer WATCH; later commands of the client wait until `watches` has its keys."""
