@@ -20,6 +20,12 @@ def test_nothing_is_violated(seed: int) -> None:
     assert result.counts["ok"] > 50
 
 
+def test_a_cluster_recovers_from_poison_entries_that_outlast_the_other_faults() -> None:
+    result = run_seed(Cluster, 5756, 60)
+    assert result.failure == ""
+    assert result.counts["poison entries"] == 2
+
+
 @pytest.mark.parametrize("seed", [22, 30])
 def test_a_run_repeats_exactly_in_another_process(seed: int) -> None:
     """Python hashes bytes differently in each process: no run may depend on that."""

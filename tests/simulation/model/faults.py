@@ -30,6 +30,7 @@ class Faults:
         self.cluster = cluster
         self.world = cluster.world
         self.over = False
+        self._healed = False
         pick = self.world.rng.below
         self.crashes = (0, 30, 80, 200)[pick(4)]
         self.pauses = (0, 20, 60)[pick(3)]
@@ -113,7 +114,7 @@ class Faults:
 
     def end(self) -> None:
         """Heal all faults, and restart all crashed nodes."""
-        self.over = True
+        self.over = self._healed = True
         network = self.cluster.network
         network.cut.clear()
         network.loss = network.duplication = network.straggling = network.splitting = 0
@@ -127,7 +128,8 @@ class Faults:
 
     def restart_delay(self) -> int:
         """Return how long a crashed node stays down."""
-        if self.amnesia_tests:
+        # After healing, a poison entry may still crash each node twice, one node after another.
+        if self.amnesia_tests or self._healed:
             return self.world.between(1, 60) * MILLISECOND
         return self.world.between(20, 4000) * MILLISECOND
 
