@@ -253,7 +253,9 @@ class Invariants:
             for disk in self._durable_contents(node)
             if child in disk and disk[child].snapshot_index > INHERITED_INDEX
         ]
-        if 2 * len(saved) <= voters:
+        # The child may have fewer voters by now, and the removed ones delete their checkpoints.
+        is_quorum = any([self._is_quorum(saved, each) for each in self._configurations(child)])
+        if 2 * len(saved) <= voters and not is_quorum:
             raise Violation(f"only nodes {saved} have saved partition {child} before its parent")
 
     def _configurations(self, partition: int) -> list[Configuration]:
