@@ -99,7 +99,9 @@ class SavedStates:
         for state in snapshots(fs, directory, partition):
             if state.index < self.durable_index and state.index not in self.pinned:
                 self.remove_snapshot(state)
-        for state in checkpoints(fs, directory, partition):
+        on_disk = [state.checkpoint for state in checkpoints(fs, directory, partition)]
+        # A manifest that was missing at the start holds files too.
+        for state in map(SnapshotName, sorted({*on_disk, *self.file_set.manifests()})):
             if state.index < self.durable_index and state.index not in self.pinned:
                 self.file_set.remove_manifest(state.checkpoint)
 

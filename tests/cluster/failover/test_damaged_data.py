@@ -266,3 +266,19 @@ def test_a_follower_that_needs_a_snapshot_does_not_delay_the_leaders_repair(
     lagging.launch()
     cluster.advance(15)
     assert lagging.call("GET", "late") == b"2"
+
+
+def test_the_files_of_a_missing_manifest_are_deleted_after_the_repair(cluster):
+    node = node_in(cluster, "follower")
+    node.kill()
+    old_files = {*paths(node, "records-0-"), *paths(node, "index-0-")}
+    for path in paths(node, "checkpoint-0-") + paths(node, "snapshot-0-"):
+        node.machine.disk.remove(path)
+    assert cluster.leader().call("SET", "later", "1") == b"OK"
+    save(cluster)
+    cluster.start(node)
+    cluster._wait(lambda: count(node, "damage_repairs"))
+    save(cluster)
+    assert old_files
+    assert not old_files & set(paths(node, ""))
+    assert_repaired(cluster, node)
