@@ -167,7 +167,8 @@ class RepairPlan:
             try:
                 candidates = self._candidates(planned, group, lost, room)
             except _HeldBack:
-                if group != METADATA or len(kept) < METADATA_VOTERS_MIN:
+                enough = METADATA_VOTERS_MIN if group == METADATA else planned.replication_factor
+                if len(kept) < enough:
                     raise
                 placement.set_target(kept)  # a dead voter only enlarges the quorum
                 continue

@@ -76,6 +76,18 @@ def test_repair_is_held_back(topology, down, room, reason):
     assert all(reason in held.reasons[number] for number in down)
 
 
+@pytest.mark.parametrize("nodes", [4, 5])
+def test_a_replica_beyond_the_replication_factor_needs_no_spare_node(nodes):
+    topology = placed(nodes, replicas=nodes)
+    topology.set_replication_factor(3)
+    topology.cancel()
+    for lost in range(nodes, 3, -1):
+        topology = plan(topology, *range(lost, nodes + 1)).topology
+        assert targets(topology) == set(range(1, lost))
+        move_all(topology)
+    assert "too few nodes" in plan(topology, *range(3, nodes + 1)).reasons[3]
+
+
 def test_one_node_that_reaches_it_prevents_repair_and_one_that_restarted_does_not():
     topology = placed(5)
     reports = reports_of(topology, 1)

@@ -69,10 +69,9 @@ class Repairs:
         if sum([after.is_voter(number) for number in after.repaired]) > 1:
             raise Violation(f"nodes {list(after.repaired)} are repaired at once")
         for group, placement in before.placements.items():
-            if group != METADATA and len(after.placements[group].target()) < len(
-                placement.target()
-            ):
-                raise Violation(f"a repair leaves partition {group} with fewer replicas")
+            needed = min(len(placement.target()), before.replication_factor)
+            if group != METADATA and len(after.placements[group].target()) < needed:
+                raise Violation(f"a repair leaves partition {group} with too few replicas")
         return after
 
     def check_ended(self) -> None:
