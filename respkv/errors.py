@@ -427,3 +427,9 @@ class SelectInCluster(CommandError):
 def quoted(argument: bytes) -> bytes:
     """Return a client's argument as error replies quote it: up to the first NUL, as in C."""
     return argument.partition(b"\0")[0]
+
+
+class NotAllowedInScript(CommandError):
+    """A script has called a command that only a client may send."""
+
+    default_text = b"ERR This Redis command is not allowed from script"

@@ -144,7 +144,7 @@ def users(keyspace: Keyspace, argv: Argv) -> str:
     See `respkv.keyspace.cluster_wide`.
     """
     keyspace.users.change(int(argv[1]), argv[2], argv[3:])
-    keyspace.node.users_changed()
+    keyspace.node.services.users_changed()
     if keyspace.has_feed:
         recheck_waiting_readers(keyspace)
     return OK

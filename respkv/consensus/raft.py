@@ -99,8 +99,7 @@ class Raft:
         # The caller has reserved the next index for speculative execution: append nothing else.
         self.is_held = False
         self.may_lead = True  # False: this node is shutting down and must not become leader
-        # True: the state machine is being replaced, so this member must not lead
-        self.lost_state = False
+        self.may_campaign = True  # False while the state machine is being replaced
         self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
         # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
@@ -213,7 +212,7 @@ class Raft:
         """Advance one heartbeat interval; return whether `ready` may have new output."""
         self._timer.tick()
         if self.role != LEADER:
-            if not self._timer.is_due() or not self.may_lead or self.lost_state:
+            if not self._timer.is_due() or not self.may_lead or not self.may_campaign:
                 return False
             self.start_pre_vote()
             return True
@@ -244,7 +243,7 @@ class Raft:
     def campaign_first(self) -> None:
         """Campaign as soon as any lease promise made before the restart has expired."""
         is_alone = self.configuration_is_committed and self._has_quorum({self.node_id: True})
-        if self.lost_state or (self._timer.has_promised() and not is_alone):
+        if not self.may_campaign or (self._timer.has_promised() and not is_alone):
             self._timer.expire_soon(0)
         else:
             self.start_pre_vote()
@@ -257,7 +256,7 @@ class Raft:
         """
         if self._has_live_leader():
             self.ask_for_transfer()
-        elif self.role != CANDIDATE and not self.lost_state:
+        elif self.role != CANDIDATE and self.may_campaign:
             self._become_candidate()
 
     def transfer(self, to: int) -> None:
@@ -608,7 +607,7 @@ class Raft:
             if message.reject:
                 self.is_transferring = False
                 self.declined.append(message.sender)
-            elif not (self.may_lead and self.accepts_transfer) or self.lost_state:
+            elif not (self.may_lead and self.accepts_transfer) or not self.may_campaign:
                 self._send(TIMEOUT_NOW, message.sender, reject=True)
             elif self.role == FOLLOWER and message.sender == self.leader_id:
                 self._campaign_index = message.index
@@ -771,7 +770,7 @@ class Raft:
 
     def _campaign_instead(self) -> None:
         """Start a pre-vote now: the voter that went first cannot win, as its log is behind."""
-        if self.may_lead and self.accepts_transfer and not self.lost_state:
+        if self.may_lead and self.accepts_transfer and self.may_campaign:
             self.start_pre_vote()
 
     def _handle_vote_reply(self, message: Message) -> None:

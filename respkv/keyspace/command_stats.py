@@ -70,8 +70,8 @@ class CommandStats:
     ) -> None:
         self.clock = clock
         self.counts_durations = False
-        self.slow_seconds = SLOW_NEVER  # calls this slow are reported to `on_slow_call`
-        self.on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
+        self._slow_seconds = SLOW_NEVER
+        self._on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
         # Receives calls, their replies and their client; None unless large replies are logged.
         self.on_replies: Callable[[list[list[bytes]], list[Any], object], None] | None = None
         self._names = {} if names is None else dict(names)
@@ -87,12 +87,22 @@ class CommandStats:
             "write": CommandTimes(),
         }  # time since arrival, spent waiting for the disk or other nodes
 
+    def report_slow_calls(
+        self, seconds: float, report: Callable[[Any, list[bytes], float, object], None]
+    ) -> None:
+        """Pass the handler, arguments, duration and client of each call this slow to `report`."""
+        self._slow_seconds, self._on_slow_call = seconds, report
+
     def call(self, name: str, calls: int = 1) -> None:
-        """Count calls; a negative number retracts calls that will be retried."""
+        """Count calls."""
         counter = self._calls.get(name)
         if counter is None:
             counter = self._calls[name] = Counter()
         counter.value += calls
+
+    def retract(self, name: str, calls: int = 1) -> None:
+        """Take back calls that have not run, and are counted again when they do."""
+        self.call(name, -calls)
 
     def calls(self) -> dict[str, int]:
         """Return the number of calls of each command that has any."""
@@ -147,7 +157,7 @@ class CommandStats:
         return now
 
     def _report_slow(self, handler: Any, argv: list[bytes], seconds: float, client: object) -> None:
-        self.on_slow_call(handler, unwrapped(argv), seconds, client)
+        self._on_slow_call(handler, unwrapped(argv), seconds, client)
 
     def _add(self, spent: CommandTimes, calls: int, total_seconds: float) -> bool:
         """Add calls that took equally long; return whether they were slow."""
@@ -156,7 +166,7 @@ class CommandStats:
         seconds = total_seconds / calls
         if self.counts_durations:
             spent.count_duration(int(seconds * 1e9) if seconds < 1.0 else SECOND, calls)
-        return seconds >= self.slow_seconds
+        return seconds >= self._slow_seconds
 
     def record_wait(self, kind: str, calls: int, since: float) -> None:
         """Record calls that waited together from `since`, the arrival of the first, until now."""

@@ -35,7 +35,7 @@ from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
 from respkv.keyspace.halves import SplitState
 from respkv.keyspace.lazyfree import HUGE_BYTES
-from respkv.keyspace.local import LocalState, NodeEnvironment
+from respkv.keyspace.local import LocalState, NodeEnvironment, NoNode
 from respkv.keyspace.lru_lfu import AccessHistory, AccessTracker
 from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
@@ -86,7 +86,7 @@ class Keyspace:
         # Not replicated:
         self.backing: Backing = backing or Backing()
         self.context: CommandContext = CommandContext()
-        self.node: NodeEnvironment = NodeEnvironment(CommandStats())
+        self.node: NodeEnvironment = NodeEnvironment(CommandStats(), NoNode())
         self.local: LocalState = LocalState()
         # Collects the keys, of any database, that entries may have changed. It has one consumer: a
         # split in cluster mode, and the search indexes otherwise.
@@ -210,8 +210,10 @@ class Keyspace:
             if not self.context.applying:
                 self._budget.trim()
             return self._cache.load(key, self.now_ms if may_bypass else -1)
-        # Otherwise this very command has cached it, in its cost estimate or an earlier lookup.
-        if cached.key is not key or len(key) <= 1:  # the interpreter shares the shortest strings
+        # `cached.key` is the argument object of the command that cached the key. If that is this
+        # command, the value was just read from its record, which is neither a hit nor a second use.
+        # The test says nothing for keys of one byte, as the interpreter shares those objects.
+        if cached.key is not key or len(key) <= 1:
             cached.is_used = True
             self._budget.hits += 1
         return cached

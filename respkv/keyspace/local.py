@@ -1,8 +1,9 @@
 """Node-local state of keyspaces. It differs between replicas, and no snapshot contains it."""
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
+from respkv.errors import NotAllowedInScript
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.lazyfree import LazyFreeQueue
@@ -19,10 +20,56 @@ def _ignore(*_: object) -> None:
     """Do nothing; the default of a hook."""
 
 
-class NodeEnvironment:
-    """A node's options, command statistics and hooks; all its keyspaces share one instance."""
+class NodeServices(Protocol):
+    """What commands need from the node that runs them. `Any` stands for types of higher layers."""
 
-    def __init__(self, command_stats: CommandStats) -> None:
+    def users_changed(self) -> None:
+        """Note that an entry has changed the ACL."""
+
+    def child_backing(self, partition: int) -> Backing | None:
+        """Return where a split builds the partition with this number; None discards its keys."""
+
+    def indexer_of(self, keyspace: Any) -> Any:
+        """Return the search indexes of a keyspace."""
+
+    def run_for_script(self, command: Any, keyspace: Any, argv: list[bytes]) -> Any:
+        """Return the reply to a script's call of a node's command, such as INFO."""
+
+    def script_denied(self, user: bytes, kind: int, target: bytes) -> None:
+        """Record that the ACL has denied a script's call."""
+
+
+class NoNode:
+    """The `NodeServices` of a keyspace that a tool replays, or that is still being loaded."""
+
+    def __init__(self, child_backing: Callable[[int], Backing | None] = _ignore) -> None:
+        self._child_backing = child_backing
+
+    def users_changed(self) -> None:
+        """Do nothing: there are no clients."""
+
+    def child_backing(self, partition: int) -> Backing | None:
+        """By default, discard the keys of a split's child."""
+        return self._child_backing(partition)
+
+    def indexer_of(self, keyspace: Any) -> Any:
+        """Return None: only a node builds indexes."""
+
+    def run_for_script(self, command: Any, keyspace: Any, argv: list[bytes]) -> Any:
+        """Refuse the call, unless it only counts the receivers of a message."""
+        if command.name not in (b"PUBLISH", b"SPUBLISH"):
+            raise NotAllowedInScript
+        return 0
+
+    def script_denied(self, user: bytes, kind: int, target: bytes) -> None:
+        """Do nothing: there is no ACL LOG."""
+
+
+class NodeEnvironment:
+    """A node's options, command statistics and services; all its keyspaces share one instance."""
+
+    def __init__(self, command_stats: CommandStats, services: NodeServices) -> None:
+        self.services: NodeServices = services
         self.command_stats: CommandStats = command_stats  # calls by this node's clients
         self.limits: Limits = Limits()
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
@@ -32,16 +79,8 @@ class NodeEnvironment:
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
-        self.users_changed: Callable[[], None] = _ignore
-        # Returns where a split builds the partition with this number; None discards its keys.
-        self.child_backing: Callable[[int], Backing | None] = _ignore
-        # Runs a script's call of a node's command, such as INFO: the command, keyspace and argv.
-        self.run_on_node: Callable[[Any, Any, list[bytes]], Any] | None = None
-        self.indexer_of: Callable[[Any], Any] = _ignore  # returns the search indexes of a keyspace
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
-        # Receives a script's ACL denial: the user, the kind of denial and the denied object.
-        self.on_script_denied: Callable[[bytes, int, bytes], None] = _ignore
 
     def count_cross_slot(self, name: str) -> None:
         """Count a call for `respkv cluster shard --dry-run`."""

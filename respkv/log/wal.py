@@ -67,7 +67,7 @@ class Wal:
         self.recovered: dict[int, RecoveredPartition] = {}
         self.next_lsn = 1
         self.durable_lsn = 0
-        # Called when the disk is found to be full
+        # Called when the disk is found to be full. A server's `LogWriter` cannot be made without it.
         self.when_full: Callable[[], None] = lambda: None
         self.sync_file: File
         self.cache_bytes = CACHE_BYTES

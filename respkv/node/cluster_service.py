@@ -9,15 +9,17 @@ from typing import NamedTuple, Protocol
 
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
+from respkv.node.pubsub.broker import LocalOnly, Relay
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 
-class Mode(Protocol):
+class Mode(Relay, Protocol):
     """The operations that differ between `Standalone` and `ClusterCoordinator`."""
 
     def replicas(self) -> list[Replica]:
@@ -41,8 +43,34 @@ class Mode(Protocol):
     def readiness_fields(self) -> dict[str, object]:
         """Return the INFO fields that describe the peers and the quorums."""
 
+    def send_messages(self) -> None:
+        """Send the messages that are queued for peers."""
 
-class Standalone:
+    def end_turn(self) -> None:
+        """Answer the requests that this turn's replication progress has satisfied."""
+
+    def reachable_peers(self) -> list[int]:
+        """Return the numbers of the other nodes that are up."""
+
+    def call_peers(
+        self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
+    ) -> None:
+        """Run a node RPC; see `NodeRpc.call`."""
+
+    def child_backing(self, partition: int) -> Backing | None:
+        """See `NodeServices`."""
+
+    def is_log_needed(self, partition: int) -> bool:
+        """See `CheckpointHooks`, also for the next three methods."""
+
+    def has_dependent_child(self, partition: int) -> bool: ...
+
+    def digest_begun(self, partition: int, index: int) -> None: ...
+
+    def digest_computed(self, partition: int, index: int, digest: str) -> None: ...
+
+
+class Standalone(LocalOnly):
     """The `Mode` of a node without peers."""
 
     def __init__(
@@ -79,6 +107,40 @@ class Standalone:
     def readiness_fields(self) -> dict[str, object]:
         """Return no fields."""
         return {}
+
+    def send_messages(self) -> None:
+        """Do nothing."""
+
+    def end_turn(self) -> None:
+        """Do nothing."""
+
+    def reachable_peers(self) -> list[int]:
+        """Return no nodes."""
+        return []
+
+    def call_peers(
+        self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
+    ) -> None:
+        """Report that no peer has answered."""
+        done({})
+
+    def child_backing(self, partition: int) -> Backing | None:
+        """Return None: a standalone server never splits."""
+        return None
+
+    def is_log_needed(self, partition: int) -> bool:
+        """Return False, for the same reason."""
+        return False
+
+    def has_dependent_child(self, partition: int) -> bool:
+        """Return False, for the same reason."""
+        return False
+
+    def digest_begun(self, partition: int, index: int) -> None:
+        """Do nothing: there is no other replica to compare with."""
+
+    def digest_computed(self, partition: int, index: int, digest: str) -> None:
+        """Do nothing, likewise."""
 
 
 class Link:

@@ -3,8 +3,8 @@
 from typing import Final
 
 from respkv.node.node import Node
+from respkv.replica.snapshots.damage_recovery import salvage_advice
 from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.replica.snapshots.repair import salvage_advice
 from respkv.storage.compaction import STEP_COST
 
 ALARM: Final = "data_damaged"
@@ -58,7 +58,7 @@ class DamageWatch:
             damage = manager.damage
             if damage is not None:
                 alone = salvage_advice(node.runtime.storage.volume.directory)
-                advice = _FROM_PEERS if manager.repair.has_peers else alone
+                advice = _FROM_PEERS if manager.recovery.has_peers else alone
                 node.alarms.set(ALARM, f"{damage.description}. {advice}")
                 return
         node.alarms.clear(ALARM)

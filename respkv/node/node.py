@@ -15,8 +15,10 @@ from respkv.commands.table import (
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change, KeyStats, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.network.peer.fault_hook import FaultHook
@@ -42,8 +44,8 @@ from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.node.runtime.loop import Loop, Timer
-from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.node.script_control import ScriptControl
 from respkv.node.search_service import SearchService
 from respkv.node.shared_settings import SharedSettings
@@ -88,7 +90,7 @@ class Node:
 
     # Set by `Process`.
     backups: BackupService
-    snapshots: SnapshotScheduler
+    checkpoints: CheckpointScheduler
     search: SearchService
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
@@ -129,19 +131,21 @@ class Node:
         self.alarms = Alarms()
         self.readiness = Readiness(self.alarms)
         self.fault_hook = FaultHook()
-        self.pubsub = PubSub()
+        self.pubsub = PubSub(lambda: self.mode)
         self.scripts = ScriptCache()
         self.certificates = Certificates(config)
         self.command_stats = CommandStats(
             names_by_handler() | self.scripts.handlers, clock, fast_handlers()
         )
-        self.environment = NodeEnvironment(self.command_stats)
+        self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
-        self.fsync_checks = FsyncChecks(runtime, loop, self.replicas)
+        self.fsync_checks = FsyncChecks(
+            runtime, loop, self.replicas, self._reachable_peers, self._call_peers
+        )
         self.notifications = Notifications(self.pubsub, self._notifies_for)
         self.tracking = TrackingTable(
             config,
@@ -162,17 +166,14 @@ class Node:
             self.semantics_in_use,
             process.persist_users,
             self.close_soon,
-            self._users_changed,
+            self._acl_in_effect_changed,
         )
         self.conditional = ConditionalCommands(self.clients, loop, runtime)
         self.settings = SharedSettings(
             config, self.replicas, process.persist_settings, self._settings_changed
         )
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
-        self.environment.on_script_denied = self.users.log_script_denial
         self.script_calls = ScriptCalls(self)
-        self.environment.run_on_node = self.script_calls.run
-        self.environment.users_changed = self.users.changed
         keyless = KeylessScripts(
             loop,
             runtime,
@@ -186,6 +187,7 @@ class Node:
         self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         runtime.notifier = Notifier(self.pubsub, self._keys_changed)
+        runtime.send_messages, runtime.on_end_of_turn = self._send_messages, self._end_turn
 
     @property
     def in_cluster_mode(self) -> bool:
@@ -207,6 +209,41 @@ class Node:
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""
         return self.mode.snapshot_managers()
+
+    def _send_messages(self) -> None:
+        if self.cluster is not None:
+            self.mode.send_messages()
+
+    def _end_turn(self) -> None:
+        if self.cluster is not None:
+            self.mode.end_turn()
+        if self.memory.limit_bytes:
+            self.memory.end_turn()
+
+    def _reachable_peers(self) -> list[int]:
+        return self.mode.reachable_peers()
+
+    def _call_peers(
+        self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
+    ) -> None:
+        self.mode.call_peers(peers, argv, done)
+
+    # --- services for keyspaces: `NodeServices` ----------------------------------------------
+
+    def users_changed(self) -> None:
+        self.users.changed()
+
+    def child_backing(self, partition: int) -> Backing | None:
+        return self.mode.child_backing(partition)
+
+    def indexer_of(self, keyspace: Keyspace) -> object:
+        return self.search.indexer_of(keyspace)
+
+    def run_for_script(self, command: Command, keyspace: Keyspace, argv: Argv) -> Reply:
+        return self.script_calls.run(command, keyspace, argv)
+
+    def script_denied(self, user: bytes, kind: int, target: bytes) -> None:
+        self.users.log_script_denial(user, kind, target)
 
     # --- services for connections ------------------------------------------------------------
 
@@ -277,7 +314,7 @@ class Node:
             or len(self.monitors) > 0
         )
 
-    def _users_changed(self) -> None:
+    def _acl_in_effect_changed(self) -> None:
         self.update_guard()
         self.process.on_users_changed()
 
@@ -425,7 +462,6 @@ class Node:
             for replica in self.replicas():
                 replica.keyspace.track_accesses(tracker)
         self.memory.limit(limit, policy, config["maxmemory-samples"])
-        self.runtime.check_memory = self.memory.end_turn if limit else None
 
     def adopt(self, replica: Replica) -> None:
         """Give a new replica this node's options and statistics."""

@@ -27,6 +27,7 @@ from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
 from respkv.node.acl.hash_logins import Credentials
 from respkv.node.backup.service import BackupService
+from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
 from respkv.node.damage_watch import DamageWatch
@@ -48,14 +49,15 @@ from respkv.node.multiraft.leadership_transfer import redirect_clients_before_st
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.port import SentinelPort
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.node.runtime.export_process import ExportProcesses
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
 from respkv.node.runtime.packer import keep_packing
-from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.node.search.scheduler import SearchScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
+from respkv.replica.core.base import ReplicaParts
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.node_storage import NodeStorage
@@ -123,9 +125,8 @@ class Process:
         node.users.hash_logins.use_token(secrets.token_hex(32))
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         node.backups = BackupService(config, self._runtime, node.replicas, node.snapshot_managers)
-        node.snapshots = SnapshotScheduler(config, self._runtime, node.snapshot_managers)
-        storage.before_truncating = node.backups.keeping
-        storage.export_in_child = ExportProcesses(storage.volume, self.spawn, node.snapshots).export
+        node.checkpoints = CheckpointScheduler(config, self._runtime, node.snapshot_managers)
+        self.export_in_child = ExportProcesses(storage.volume, self.spawn, node.checkpoints).export
         self._disk_watch = DiskWatch(node)
         self._disk_space = DiskSpace(node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(node)
@@ -134,9 +135,8 @@ class Process:
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
         keyspace = Keyspace(config["databases"], storage.new_backing(0))
-        self._install_replica(
-            Replica(0, raft, keyspace, (0, 0), self._log_writer, self._runtime, NoPeers())
-        )
+        parts = ReplicaParts(0, raft, keyspace, (0, 0), self._log_writer, self._runtime, NoPeers())
+        self._install_replica(Replica(parts))
         node.config_changed()
 
     def _connection(self) -> Any:
@@ -145,11 +145,12 @@ class Process:
     def _install_wal(self, wal: Wal) -> None:
         always = self._config["appendfsync"] == "always"
         self._wal = self._runtime.wal = wal
-        wal.when_full = self._disk_space.update_refusal
-        self._log_writer = self._runtime.log_writer = LogWriter(wal, self._runtime, always)
+        self._log_writer = self._runtime.log_writer = LogWriter(
+            wal, self._runtime, always, self._disk_space.update_refusal
+        )
 
     def _install_replica(self, replica: Replica) -> None:
-        manager = SnapshotManager(replica)
+        manager = SnapshotManager(replica, NodeCheckpointHooks(self.node))
         self._adopt(replica)
         node = self.node
         node.replica = node.router = replica
@@ -186,7 +187,7 @@ class Process:
         self._users_file.write(rules)
 
     def stored_settings(self) -> bytes:
-        """Return the shared options that the previous run has stored, or b""."""
+        """Return the shared options that the previous process has stored, or b""."""
         if SETTINGS_FILE not in self._fs.names(self._directory):
             return b""
         with contextlib.closing(self._fs.open(join(self._directory, SETTINGS_FILE))) as file:
@@ -315,7 +316,6 @@ class Process:
         cluster = ClusterCoordinator(self.node, self._fs, self._directory, self._adopt)
         cluster.membership.refuse_mode_change(self.node.in_cluster_mode)
         self.node.cluster = self._cluster = cluster
-        self._runtime.on_end_of_turn = cluster.end_turn
         return cluster
 
     def grow(self) -> None:
@@ -366,7 +366,7 @@ class Process:
         )
         self._install_replica(await self._run_steps(recovering))
         self.node.recovered_index = self.node.replica.raft.last_index
-        if not self.node.replica.lost_state:
+        if not self.node.replica.state.is_lost:
             self.node.replica.raft.campaign()
         self._log_writer.touch(self.node.replica)
         await self._apply_tail()
@@ -529,7 +529,7 @@ class Process:
             self._disk_space.tick()
             is_long = self._wal.bytes_held() > self._config["log-bytes-max"] // 2
             self._runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
-            self.node.snapshots.tick()
+            self.node.checkpoints.tick()
             self._runtime.storage.trim_cache(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.
             if ticks % 10 == 0 or not self._wal.full:

@@ -3,9 +3,15 @@
 from collections.abc import Coroutine
 from typing import Protocol
 
+from respkv.replica.snapshots.hooks import ChildExport
+
 
 class ProcessService(Protocol):
     """The operations that need the operating system. `Process` and the simulator implement them."""
+
+    @property
+    def export_in_child(self) -> ChildExport | None:
+        """How to export a checkpoint in a child process; None if there are no child processes."""
 
     def listen(self) -> None:
         """Open the configured listeners for clients and peers.

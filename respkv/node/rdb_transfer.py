@@ -27,7 +27,7 @@ async def send_rdb(session: Connection) -> None:
     try:
         if not await _succeeds(node.confirm_users):
             raise CommandError(b"TRYAGAIN this node cannot reach a leader")
-        if not await _succeeds(node.snapshots.start):
+        if not await _succeeds(node.checkpoints.start):
             raise CommandError(b"ERR the snapshot could not be written; see the log")
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
             await _convert(session, file)

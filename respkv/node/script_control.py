@@ -9,7 +9,7 @@ from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.replica.admission import busy_error_line
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
-from respkv.scripts.preemption import Run
+from respkv.scripts.preemption import Task
 
 UNKILLABLE: Final = (
     b"UNKILLABLE Sorry the script already executed write commands against the dataset. You can "
@@ -28,10 +28,10 @@ class ScriptControl:
         self._runtime = runtime
         self._replicas = replicas
 
-    def running(self) -> list[Run[Any]]:
+    def running(self) -> list[Task[Any]]:
         """Return the long-running scripts and functions, which are preempted between slices."""
-        runs = [replica.paused_run() for replica in self._replicas()]
-        return [*self.keyless.running, *[run for run in runs if run is not None]]
+        tasks = [replica.paused_task() for replica in self._replicas()]
+        return [*self.keyless.running, *[task for task in tasks if task is not None]]
 
     def busy_error(self) -> CommandError | None:
         """Return the BUSY error while a local replica refuses commands because of a script."""
@@ -53,8 +53,8 @@ class ScriptControl:
             raise CommandError(b"NOTBUSY No scripts in execution right now.")
         if any([replica.script_has_written for replica in self._replicas()]):
             raise CommandError(UNKILLABLE)
-        chosen = [run for run in running if isinstance(run.program, Function) == functions]
+        chosen = [task for task in running if isinstance(task.program, Function) == functions]
         if not chosen:
             raise CommandError(busy_error_line(running[0].program))
-        for run in chosen:
-            run.must_abort = True
+        for task in chosen:
+            task.must_abort = True

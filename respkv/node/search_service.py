@@ -5,6 +5,7 @@ from typing import Protocol
 from respkv.acl.denial import Denial
 from respkv.acl.user import User
 from respkv.commands.table import Argv, Command
+from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
 
 
@@ -13,6 +14,9 @@ class SearchService(Protocol):
 
     def tick(self) -> None:
         """Index what has changed. Followers do so too, so that a new leader is ready."""
+
+    def indexer_of(self, keyspace: Keyspace) -> object:
+        """Return the indexes of a keyspace, for the FT commands."""
 
     def pending_keys(self) -> int:
         """Return how many keys must still be examined before all indexes are current."""

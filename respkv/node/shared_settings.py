@@ -63,7 +63,7 @@ class SharedSettings:
     # --- the file ----------------------------------------------------------------------------
 
     def load(self, content: bytes) -> None:
-        """Apply the options of the previous run, and find the edits; b"" is a first start.
+        """Apply the options of the previous process, and find the edits; b"" is a first start.
 
         Raises:
             ConfigError: the file is damaged.

@@ -58,7 +58,7 @@ class Batch:
         self.principal = NODE  # the principal in effect at the end of the payload
         self.term = 0
         self.index = 0
-        self.is_speculative = False  # executed before it is logged; see apply/speculative_run.py
+        self.is_speculative = False  # executed before it is logged; see apply/speculation.py
         self.is_part = False  # a split batch: a later part has the same serial
         self.is_abandoned = False  # its clients were closed, as the outcome is unknown
         self.refusal = b""  # the error line for all its commands, once it is refused

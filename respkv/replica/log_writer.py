@@ -55,7 +55,11 @@ class _Written:
 class LogWriter:
     """Collects a turn's records, writes them as one batch, and reports when they are durable."""
 
-    def __init__(self, wal: Wal, runtime: Runtime, wait_for_sync: bool) -> None:
+    def __init__(
+        self, wal: Wal, runtime: Runtime, wait_for_sync: bool, when_full: Callable[[], None]
+    ) -> None:
+        """`when_full` is called as soon as the log finds the disk full."""
+        wal.when_full = when_full
         self._wal = wal
         self._runtime = runtime
         # True under appendfsync always; otherwise a write counts as durable without a sync.

@@ -1,6 +1,6 @@
 """What the replicas of a node share for storing their data."""
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Collection
 from typing import Final
 
 from respkv.keyspace.cache.backing import Backing
@@ -13,12 +13,9 @@ from respkv.storage.volume import FileSet, Volume, owner_of
 
 SHRUNK_BYTES_MAX: Final = 2 << 20  # evicting this much takes about 10 ms
 
-# Runs `snapshots.export.exporting` in a child process, and passes on the digest; "" for a failure.
-ChildExport = Callable[[SnapshotName, str, Callable[[str], None]], None]
-
 
 class NodeStorage:
-    """The data directory, the cache's budget, and the node's part in a checkpoint."""
+    """The data directory, the cache's budget, and the state of the node's disk."""
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.volume = Volume(fs, directory)
@@ -35,17 +32,6 @@ class NodeStorage:
         self.scrub_passes = 0
         self.damage_found = 0
         self.damage_repairs = 0
-        self.export_in_child: ChildExport | None = None
-        # These get a partition and the index of its checkpoint.
-        self.before_truncating: Callable[[int, int], Iterable[int | Callable[[], None]]] = (
-            lambda _partition, _index: ()
-        )
-        self.on_digest_begun: Callable[[int, int], None] = lambda _partition, _index: None
-        self.on_digest: Callable[[int, int, str], None] = lambda _partition, _index, _digest: None
-        # Whether a child could still need this partition's log to get its first state.
-        self.is_log_needed: Callable[[int], bool] = lambda _: False
-        # Whether one on this node does, so that neither a snapshot nor a move may discard that log.
-        self.has_dependent_child: Callable[[int], bool] = lambda _: False
         self._reserved: dict[int, FileSet] = {}
         self._has_new_format = False
 

@@ -7,6 +7,7 @@ from respkv.log.damage import LogDamaged
 from respkv.log.partition import RecoveredPartition
 from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, snapshot_name, snapshots
 from respkv.log.wal import Wal
+from respkv.replica.core.base import ReplicaParts
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
@@ -32,7 +33,7 @@ def recovering_replica(
 
     The replica reads the entries after the snapshot from disk once they are known to be committed.
     `voters` are the partition's initial voters. If the saved state is missing or corrupt, the
-    replica is marked as damaged, and its `SnapshotManager` repairs it or stops the node. The child
+    replica is marked as damaged, and its `SnapshotManager` recovers it or stops the node. The child
     of a split may have none yet, and waits for its parent to replay the split.
     """
     found = wal.recovered.get(partition) or RecoveredPartition(partition)
@@ -68,9 +69,12 @@ def recovering_replica(
         on_disk=True,
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
-    replica = Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+    replica = Replica(
+        ReplicaParts(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
+    )
     replica.is_child, replica.initial_databases = is_child, databases
-    replica.lost_state = raft.lost_state = inherits
+    if inherits:
+        replica.state.mark_lost()
     if damage is not None:
         replica.mark_damaged(damage)
     return replica

@@ -2,7 +2,7 @@
 
 A command changes the keyspace only after its entry is committed, so there is nothing to roll back
 and no uncommitted state to hide. Batches with scripts are the exception: the leader executes them
-speculatively (`apply/speculative_run.py`).
+speculatively (`apply/speculation.py`).
 
 Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush`, `persisted`
 and `advance`.
@@ -16,7 +16,7 @@ from typing import Final
 from respkv.buffers import concatenate
 from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.messages import Message
-from respkv.consensus.raft import LEADER, Raft
+from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import (
     CommandError,
@@ -32,23 +32,22 @@ from respkv.log.apply_marks import APPLIED, APPLYING, DIVERGED
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
-from respkv.replica.apply.speculative_run import Outcome
+from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
 from respkv.replica.client import Client
+from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor
 from respkv.replica.core.forwarding import Forwarder
+from respkv.replica.core.routing import ROUTED
 from respkv.replica.core.writes import WritePath
 from respkv.replica.legacy.script_marks import ScriptMarks
-from respkv.replica.log_writer import LogWriter
 from respkv.replica.prefetch import CommandProbe, PrefetchWait, look_ahead, probe_entry
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
-from respkv.replica.runtime import Peers, Runtime
-from respkv.scripts.preemption import Run
+from respkv.scripts.preemption import Task
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.store import Store
-from respkv.wire.run import Argv, encode_command
-from respkv.wire.run import Run as CommandRun
+from respkv.wire.run import Argv, Run, encode_command
 
 logger = logging.getLogger("respkv")
 
@@ -62,35 +61,27 @@ class Replica(WritePath):
     """One partition's replicated state machine: drives Raft and applies committed entries.
 
     The base classes hold the code that runs once per command. Components own the rest of the state:
-    `ProposalQueue`, `ReadIndexQueue`, `LogClock`, `BlockedClients`, `Executor` and `Forwarder`.
+    `KeyspaceState`, `Routing`, `ProposalQueue`, `ReadIndexQueue`, `LogClock`, `BlockedClients`,
+    `Executor` and `Forwarder`.
 
     Not thread-safe: every call belongs to one turn of the event loop.
     """
 
-    def __init__(
-        self,
-        partition: int,
-        raft: Raft,
-        keyspace: Keyspace,
-        applied: tuple[int, int],
-        log_writer: LogWriter,
-        runtime: Runtime,
-        peers: Peers,
-    ) -> None:
-        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+    def __init__(self, parts: ReplicaParts) -> None:
+        super().__init__(parts)
+        partition, raft, runtime = parts.partition, parts.raft, parts.runtime
         self._executor = Executor(runtime, self._blocked)
         self._forwarder: Forwarder | None = None  # only in replicated mode
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
         self.awaits_record = False  # an installed snapshot is not yet recorded in the WAL
-        self.damage: LogDamaged | None = None  # why the state is lost, until it can be replaced
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
         self._stored: list[Entry] = []  # the next entries to apply, read from the WAL; last first
-        self._cache_share = log_writer.wal.cache_share()
+        self._cache_share = self.log_writer.wal.cache_share()
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
-        self._split_partitions = keyspace.split.partitions  # as last reported to `peers`
-        self.initial_databases = len(keyspace.databases)  # before the first entry of the log
+        self._split_partitions = self.keyspace.split.partitions  # as last reported to `peers`
+        self.initial_databases = len(self.keyspace.databases)  # before the first entry of the log
         self._fence_serial = self._fence_index = 0  # see `log_fence`
         self._probed_index = 0  # the entries up to here need no further probe
         self._entry_wait = PrefetchWait(runtime)
@@ -184,12 +175,12 @@ class Replica(WritePath):
             self._compact_memory()
         self._log_expiry()
         self._continue_proposing()
-        self._reads_without_quorum = self.is_sole_voter and self.serving and not self.is_ahead
+        self.state.update_reads(self.is_sole_voter and self.serving)
         self._time_read = False
 
     def _handle_new_term(self) -> None:
-        run = self.speculative_run
-        if run is not None and self.raft.term_at(run.index) != run.term:
+        speculation = self.state.speculation
+        if speculation is not None and self.raft.term_at(speculation.index) != speculation.term:
             self._lose_state()
         if self.raft.role == LEADER and not self.leading_term:
             # Commands that were held for a leader are replicated with the term's first entry.
@@ -224,13 +215,13 @@ class Replica(WritePath):
         if self._backpressured:
             self._resume_backpressured()
         self.resolve_unproposed()
-        if self.is_rerouting:
+        if self.routing.is_rerouting:
             self._continue_rerouting()
 
     def _log_expiry(self) -> None:
         if self.keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
-        if self.forwards_writes and self.leading_term:
+        if self.routing.forwards_writes and self.leading_term:
             self._expirer.announce(self)
 
     def _continue_proposing(self) -> None:
@@ -312,7 +303,11 @@ class Replica(WritePath):
         A continued sweep takes only what the last one has left. It would otherwise log entries
         back to back while a deadline passes every millisecond.
         """
-        if self.leading_term and self.sweeps and not (self.is_script_running() or self.lost_state):
+        if (
+            self.leading_term
+            and self.sweeps
+            and not (self.is_script_running() or self.state.is_lost)
+        ):
             now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
             with suppress(RecordDamaged):
                 self._expirer.sweep(self, now_ms, self._sweep_prefetched)
@@ -383,7 +378,6 @@ class Replica(WritePath):
             self._without_leader_since_ms = self.runtime.monotonic_ms()
             if self._forwarder is not None:
                 self._forwarder.drop_arrived()
-        self.redirects = self.is_rerouting or not (leading_term or self.forwards_writes)
         self._move_reads_to_batch()
         if self.proposals.current.items:
             self._seal_batch()
@@ -401,7 +395,7 @@ class Replica(WritePath):
 
     def _advance_log_clock(self) -> None:
         raft = self.raft
-        if self.damage is not None:
+        if self.state.damage is not None:
             return  # the keyspace may lack the clock's offset
         if self.leading_term:
             last_index = raft.last_index
@@ -452,14 +446,15 @@ class Replica(WritePath):
             return self._forwarder is not None and self._forwarder.forward(self, batch)
         if (
             self.leading_term != self.raft.term
-            or self.lost_state
+            or self.state.is_lost
             or self.proposals.has_older_term
             or self.is_script_running()
+            or self.routing.is_rerouting
             # An earlier leader may have logged a split, which the router does not know yet.
-            or (self.is_routed and (self.is_rerouting or not self.serving))
+            or (self.routing.value == ROUTED and not self.serving)
             # Likewise for the end of replicated mode.
             or (
-                self.forwards_writes
+                self.routing.forwards_writes
                 and (self.applied_index < self._fence_index or not self.serving)
             )
         ):
@@ -471,8 +466,7 @@ class Replica(WritePath):
                 self._probe_forwarded(batch)
             if not (self._may_speculate() and self._executor.announce(self, batch)):
                 return False
-            self._reads_without_quorum = False
-            return self._executor.begin_run(self, batch)
+            return self._executor.speculate(self, batch)
         payload, kind, node = concatenate(batch.payload), COMMANDS, 0
         if batch.origin is not None:
             node, kind = batch.origin.sender, FORWARDED
@@ -492,8 +486,7 @@ class Replica(WritePath):
         """Accept writes as a follower too, and forward them. `start`: this node's start count."""
         self._forwarder = Forwarder(self.proposals, self.raft.node_id, start)
         self._blocked.node_starts = start
-        self.forwards_writes = True
-        self.redirects = False
+        self.routing.begin_forwarding()
 
     def log_fence(self, command: Command, *arguments: bytes) -> int:
         """Like `log_alone`; this leader proposes nothing behind the entry until it is applied."""
@@ -508,8 +501,9 @@ class Replica(WritePath):
         """
         if self._forwarder is not None:
             self._forwarder.drop_arrived()
-        self._forwarder, self.forwards_writes, self._reads_without_quorum = None, False, False
-        self.is_routed = self.is_rerouting = self.redirects = True
+        self._forwarder = None
+        self.routing.begin_rerouting()
+        self.state.update_reads(False)
         if not self.keyspace.split.partitions:
             self.abandon_proposals()
         for batch in self.proposals.sealed:
@@ -517,7 +511,7 @@ class Replica(WritePath):
                 batch.requeue()
         self.proposals.recheck_older_term(self.leading_term)
         self._move_reads_to_batch()
-        while self.is_rerouting:
+        while self.routing.is_rerouting:
             self._resume_writes()
         if self.raft.role == LEADER:
             self.raft.broadcast_commit()
@@ -556,9 +550,8 @@ class Replica(WritePath):
             self._script_wait.begin(probe, self._prefetched)
 
     def _lose_state(self) -> None:
-        """Discard a speculative run whose entry was overwritten: the keyspace is now wrong."""
-        self.speculative_run = None
-        self.lost_state = self.raft.lost_state = True
+        """Discard a speculation whose entry was overwritten: the keyspace is now wrong."""
+        self.state.mark_lost()
 
     @property
     def committed_libraries(self) -> Libraries:
@@ -573,26 +566,28 @@ class Replica(WritePath):
     @property
     def script_has_written(self) -> bool:
         """Whether a paused script has changed the keyspace."""
-        run = self.speculative_run
-        return run is not None and not run.is_logged and run.script_has_written
+        speculation = self.state.speculation
+        return (
+            speculation is not None and not speculation.is_logged and speculation.script_has_written
+        )
 
     def end_script(self) -> None:
         """Ask the paused script, if there is one, to abort."""
-        run = self.paused_run()
-        if run is not None:
-            run.must_abort = True
+        task = self.paused_task()
+        if task is not None:
+            task.must_abort = True
 
-    def paused_run(self) -> Run[None] | None:
-        """Return the run of the paused script, or None."""
-        run = self.speculative_run
-        return run.run if run is not None and not run.is_logged else None
+    def paused_task(self) -> Task[None] | None:
+        """Return the task of the paused script, or None."""
+        speculation = self.state.speculation
+        return None if speculation is None or speculation.is_logged else speculation.task
 
     # --- applying ----------------------------------------------------------------------------
 
     def _apply_committed(self) -> None:
         applied_commands = 0
         while self.applied_index < self.raft.commit_index:
-            if self.lost_state or self.awaits_record:
+            if self.state.is_lost or self.awaits_record:
                 return
             if self.raft.role != LEADER and self._is_backlogged():
                 return  # a leader refuses writes instead, and must apply those that free space
@@ -623,7 +618,7 @@ class Replica(WritePath):
                 applied_commands += self._apply(entry, runs)
             except OSError as error:
                 marks[APPLYING] = 0  # the entry is not to blame
-                self.lost_state, self._reads_without_quorum = True, False
+                self.state.mark_lost()
                 if isinstance(error, RecordDamaged):
                     return
                 raise
@@ -647,13 +642,13 @@ class Replica(WritePath):
             return False
         return not (
             (entry.term == self.leading_term and entry.kind == COMMANDS)
-            or self.speculative_run is not None
+            or self.state.speculation is not None
             or self._entry_wait.is_waiting
             or entry.index == self.poison.halted_before
             or entry.index in self.raft.voids
         )
 
-    def _probe(self, entry: Entry) -> list[CommandRun] | None:
+    def _probe(self, entry: Entry) -> list[Run] | None:
         """Start to wait for the cold records of the next entry, if any; return its commands."""
         runs = parse_entry(entry)
         probe = probe_entry(self.keyspace, entry, runs or [])
@@ -686,7 +681,7 @@ class Replica(WritePath):
             raise InvariantViolation(f"entry {first} is needed, but a snapshot has replaced it")
         self._stored = stored[::-1]
 
-    def _apply(self, entry: Entry, runs: list[CommandRun] | None) -> int:
+    def _apply(self, entry: Entry, runs: list[Run] | None) -> int:
         """Apply one committed entry and answer its clients; return its cost, in commands."""
         if entry.index != self.applied_index + 1:
             raise InvariantViolation(f"applying {entry.index} on top of {self.applied_index}")
@@ -704,14 +699,15 @@ class Replica(WritePath):
                 self.proposals.mark_done(batch)
             raise
 
-    def _apply_with(self, entry: Entry, runs: list[CommandRun] | None, batch: Batch | None) -> int:
-        run, self.speculative_run = self.speculative_run, None
+    def _apply_with(self, entry: Entry, runs: list[Run] | None, batch: Batch | None) -> int:
+        speculation = self.state.end_speculation()
         outcomes: list[Outcome] | None = None
-        if run is not None:
-            if (run.term, run.index) != (entry.term, entry.index):
-                raise InvariantViolation(f"{entry} is committed, {run.term}.{run.index} has run")
-            self._executor.deliver(self, run)
-            outcomes = run.outcomes
+        if speculation is not None:
+            term, index = speculation.term, speculation.index
+            if (term, index) != (entry.term, entry.index):
+                raise InvariantViolation(f"{entry} is committed, {term}.{index} has run")
+            self._executor.deliver(self, speculation)
+            outcomes = speculation.outcomes
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch is None or batch.origin is not None:
@@ -735,7 +731,7 @@ class Replica(WritePath):
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
-        has_rest = run.has_rest if run is not None else False
+        has_rest = speculation is not None and speculation.has_rest
         if batch is not None and batch.results is not None:
             has_rest = batch.results.has_rest
         if batch is not None and not has_rest:
@@ -845,12 +841,12 @@ class Replica(WritePath):
     def _may_yet_be_logged(self) -> bool:
         """Return whether a queued batch may still get an entry, here or from a future leader."""
         raft = self.raft
-        if self.is_rerouting:
+        if self.routing.is_rerouting:
             return False
         if self.leading_term or raft.role == LEADER:
             return True
         if raft.leader_id:
-            return self.forwards_writes
+            return self.routing.forwards_writes
         return not self._has_hold_expired()
 
     def _has_hold_expired(self) -> bool:
@@ -864,7 +860,7 @@ class Replica(WritePath):
         if (
             self.leading_term
             or not (self.proposals.sealed or self._blocked.has_calls)
-            or (self.forwards_writes and self.raft.leader_id)
+            or (self.routing.forwards_writes and self.raft.leader_id)
             or not self._has_hold_expired()
         ):
             return
@@ -873,8 +869,8 @@ class Replica(WritePath):
     def abandon_proposals(self) -> None:
         """Close the clients of in-flight batches and blocked calls, and refuse queued batches."""
         self.resolve_unproposed()
-        if self.speculative_run is not None:
-            self.speculative_run.abandon()
+        if self.state.speculation is not None:
+            self.state.speculation.abandon()
         for batch in list(self.proposals.sealed):
             if batch.is_in_flight:
                 batch.abandon()
@@ -903,11 +899,11 @@ class Replica(WritePath):
     def _slots_changed(self, is_drained: bool) -> None:
         self._split_partitions = self.keyspace.split.partitions
         self.draining_term = 0
-        if self.forwards_writes:
+        if self.routing.forwards_writes:
             self.peers.sharded()
         self.peers.slots_changed()
         if not is_drained and self.waiting_clients():
-            self.is_rerouting = self.redirects = True
+            self.routing.begin_rerouting()
             self._move_reads_to_batch()
         self.log_writer.touch(self)
 
@@ -915,7 +911,7 @@ class Replica(WritePath):
         if self.proposals.current.items:
             self._seal_batch()
         if self.is_settled:
-            self.is_rerouting, self.redirects = False, not self.leading_term
+            self.routing.end_rerouting()
 
     # --- snapshots and divergence ------------------------------------------------------------
 
@@ -943,7 +939,6 @@ class Replica(WritePath):
         self._abandon_up_to(index, term)
         if term > self.applied_term:
             self._requeue_lost(term)
-        self.speculative_run = None
         self._replace_keyspace(keyspace, index, term)
         self._blocked.abandon_all()  # the outcome of the blocked calls is unknown here
 
@@ -965,8 +960,8 @@ class Replica(WritePath):
         self.log_writer.touch(self)
 
     def state_rebuilt(self, keyspace: Keyspace, index: int, term: int) -> None:
-        """Recover from `lost_state` with a keyspace rebuilt from the local snapshot and log."""
-        if self.lost_state:  # otherwise a leader's snapshot arrived first
+        """Replace a lost state with a keyspace rebuilt from the local snapshot and log."""
+        if self.state.is_lost:  # otherwise a leader's snapshot arrived first
             self._replace_keyspace(keyspace, index, term)
             if self.is_sole_voter and self.raft.role != LEADER:
                 self.raft.campaign()
@@ -979,13 +974,9 @@ class Replica(WritePath):
             self.mark_diverged()
 
     def mark_damaged(self, damage: LogDamaged) -> None:
-        """Neither read, apply nor save from now on; a command may be half done.
-
-        A restart forgets this: the file may have been restored, and every read verifies it anyway.
-        """
-        self.damage = damage
-        self.lost_state = self.raft.lost_state = True
-        self._reads_without_quorum = self.poison.may_void = False
+        """Neither read, apply nor save from now on; a command may be half done."""
+        self.state.mark_damaged(damage)
+        self.poison.may_void = False
 
     def drop_keyspace(self) -> None:
         """Release the files of a state that is lost."""
@@ -999,7 +990,7 @@ class Replica(WritePath):
         self.raft.resign()
         self._sync_role()
         self._abandon_up_to(self.raft.last_index, self.raft.term)
-        self.speculative_run = None
+        self.state.end_speculation()
         self._blocked.abandon_all()
         if self.keyspace.local.changed is not None:
             self.keyspace.local.changed = [None]  # clients' caches would miss the next changes
@@ -1009,26 +1000,22 @@ class Replica(WritePath):
     def mark_diverged(self) -> None:
         """Mark the state as diverged: neither serve nor lead until a leader's snapshot arrives."""
         self.poison.marks[DIVERGED] = 1  # survives a restart
-        self.lost_state = self.raft.lost_state = True
+        self.state.mark_diverged()
         self.poison.halt_before(self.applied_index)
         self.raft.resign()
         self.log_writer.touch(self)
 
     @property
-    def is_diverged(self) -> bool:
-        """Whether the local snapshot is wrong, and with it every state derived from it."""
-        return self.poison.marks[DIVERGED] != 0 or self.damage is not None
-
-    @property
     def last_valid_index(self) -> int:
         """The last index up to which this replica's state is not known to be wrong."""
-        return self.applied_index - 1 if self.is_diverged else self.applied_index
+        return self.applied_index - 1 if self.state.needs_snapshot else self.applied_index
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         keyspace.inherit_from(self.keyspace)
         if keyspace.local.changed is not None:
             keyspace.local.changed = [None]  # None: any key may have changed
         self.keyspace = keyspace
+        self.state.mark_replaced()
         self.keyspaces_replaced += 1
         self.notify_changes(None)
         self.applied_index, self.applied_term = index, term
@@ -1040,9 +1027,8 @@ class Replica(WritePath):
         if not self.poison.may_void:
             self.runtime.storage.damage_repairs += 1
             logger.info("partition %d is repaired", self.partition)
-        self.damage, self.poison.may_void = None, True
+        self.poison.may_void = True
         self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
-        self.lost_state = self.raft.lost_state = False
         if keyspace.split.partitions != self._split_partitions:
             self._slots_changed(False)
         self.log_writer.touch(self)

@@ -15,7 +15,7 @@ Result = TypeVar("Result")
 IDLE_MAX: Final = 8  # pooled greenlets; creating one takes longer than a short script
 
 
-class Run(Generic[Result]):
+class Task(Generic[Result]):
     """Work that yields at `checkpoint`; `result` is set once `resume` has returned True."""
 
     def __init__(self, work: Callable[[], Result], is_time_up: Callable[[], bool]) -> None:
@@ -31,7 +31,7 @@ class Run(Generic[Result]):
         self.argv: list[bytes] = []  # the command that called it,
         self.since = 0.0  # and when, by the clock of `CommandStats`
         self.scripts_begun = 0
-        self.caller: Any = None  # the greenlet that resumed this run
+        self.caller: Any = None  # the greenlet that resumed this task
         self._stack: Any = None
 
     def resume(self) -> bool:
@@ -62,52 +62,52 @@ class Run(Generic[Result]):
 
 def checkpoint() -> bool:
     """Yield if the time slice is used up; return whether the script must abort."""
-    run = _current
-    if run is None:
+    task = _current
+    if task is None:
         return False
-    if not run.must_abort and run.is_time_up():
+    if not task.must_abort and task.is_time_up():
         try:
-            run.caller.switch()
-        except GreenletExit:  # the run has been dropped, and is not resumed
-            run.must_abort = run.is_dropped = True
-    return run.must_abort
+            task.caller.switch()
+        except GreenletExit:  # the task has been dropped, and is not resumed
+            task.must_abort = task.is_dropped = True
+    return task.must_abort
 
 
 def begin(program: Program | None, argv: list[bytes], since: float) -> None:
-    """Start another script in this run; a kill request for the previous one does not apply."""
-    run = _current
-    if run is not None:
-        run.must_abort = run.is_dropped
-        run.scripts_begun += 1
-        run.program, run.argv, run.since = program, argv, since
+    """Start another script in this task; a kill request for the previous one does not apply."""
+    task = _current
+    if task is not None:
+        task.must_abort = task.is_dropped
+        task.scripts_begun += 1
+        task.program, task.argv, task.since = program, argv, since
 
 
 def is_running() -> bool:
-    """Return whether the caller is inside a `Run`, where `checkpoint` may yield."""
+    """Return whether the caller is inside a `Task`, where `checkpoint` may yield."""
     return _current is not None
 
 
-def _serve(first: Run[Any]) -> None:
-    """Execute successive runs in this greenlet, without retaining a finished one."""
-    runs = [first]
+def _serve(first: Task[Any]) -> None:
+    """Execute successive tasks in this greenlet, without retaining a finished one."""
+    tasks = [first]
     del first
     while True:
-        caller = _do(runs.pop())
+        caller = _do(tasks.pop())
         if caller is None:
             return
-        runs.append(caller.switch())
+        tasks.append(caller.switch())
 
 
-def _do(run: Run[Any]) -> Any:
-    """Do a run's work; return the greenlet to switch back to, or None if the run was dropped."""
+def _do(task: Task[Any]) -> Any:
+    """Do a task's work; return the greenlet to switch back to, or None if the task was dropped."""
     try:
-        if run.work is not None:
-            run.result = run.work()
+        if task.work is not None:
+            task.result = task.work()
     except BaseException as error:
-        run.error = error
-    run.is_done = True
-    return None if run.is_dropped else run.caller
+        task.error = error
+    task.is_done = True
+    return None if task.is_dropped else task.caller
 
 
 _idle: Final[list[Any]] = []
-_current: Run[Any] | None = None  # the run whose stack is active
+_current: Task[Any] | None = None  # the task whose stack is active

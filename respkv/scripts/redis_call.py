@@ -29,13 +29,19 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
-from respkv.errors import CommandError, CrossSlot, HugeCommand, InvalidDatabase, NeedsUpgrade
+from respkv.errors import (
+    CommandError,
+    CrossSlot,
+    HugeCommand,
+    InvalidDatabase,
+    NeedsUpgrade,
+    NotAllowedInScript,
+)
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import permissions_in
 from respkv.wire.reply import OK, Reply
 from respkv.wire.streamed_reply import LONG_ITEMS, is_long
 
-NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
 NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
@@ -151,7 +157,7 @@ class Caller:
         command = find(argv)
         flags = command.flags
         if flags & NOSCRIPT and command.name != b"DEBUG":  # the node decides on DEBUG
-            raise CommandError(NOT_ALLOWED)
+            raise NotAllowedInScript
         keyspace = self._keyspace
         if self._permissions is not None:
             self._check_permissions(self._permissions, command, argv)
@@ -165,10 +171,7 @@ class Caller:
             keyspace.node.command_stats.call(command.display_name)
             return local(keyspace, argv)
         if flags & CONNECTION:
-            run_on_node = keyspace.node.run_on_node
-            if run_on_node is None:
-                raise CommandError(NOT_ALLOWED)
-            answer = run_on_node(command, keyspace, argv)
+            answer = keyspace.node.services.run_for_script(command, keyspace, argv)
             keyspace.node.command_stats.call(command.display_name)
             return answer
         if flags & BLOCKING and _has_block_option(argv):
@@ -209,7 +212,7 @@ class Caller:
             return
         refusal = user.denial(command, argv)
         if refusal is not None:
-            self._keyspace.node.on_script_denied(self._user, refusal.kind, refusal.target)
+            self._keyspace.node.services.script_denied(self._user, refusal.kind, refusal.target)
             raise CommandError(REFUSED[refusal.kind])
         sort_error = sort_denial(user, command, argv)
         if sort_error:
@@ -254,7 +257,7 @@ class Caller:
             self._slot = None
             return
         if slot < 0 and not command.keys[0] and not command.flags & MOVABLE_KEYS:
-            raise CommandError(NOT_ALLOWED)  # it would see this partition only
+            raise NotAllowedInScript  # it would see this partition only
         raise CommandError(NOT_LOCAL)
 
 
@@ -283,8 +286,8 @@ def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
     command = find(argv)
     if keyspace.context.publish is not None:
         keyspace.context.publish(argv[1], argv[2], command.name == b"SPUBLISH")
-    count_receivers = keyspace.node.run_on_node
-    return 0 if count_receivers is None else count_receivers(command, keyspace, argv)
+    receivers: Reply = keyspace.node.services.run_for_script(command, keyspace, argv)
+    return receivers
 
 
 # Connection-level commands that behave differently in a script.

@@ -43,5 +43,5 @@ def _not_ready(keyspace: Keyspace, argv: Argv) -> CommandError:
 
 def _find(keyspace: Keyspace, argv: Argv) -> tuple[Indexer, LocalIndex]:
     checked_schema(keyspace, argv, READ)
-    indexer: Indexer = keyspace.node.indexer_of(keyspace)
+    indexer: Indexer = keyspace.node.services.indexer_of(keyspace)
     return indexer, indexer.by_name[argv[1]]

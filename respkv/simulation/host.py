@@ -10,7 +10,7 @@ from respkv.log.wal import Wal
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.node import Node
-from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.node_storage import NodeStorage
@@ -65,6 +65,8 @@ class SimulatedStreamedReplies(StreamedReplyScheduler):
 class SimulatedProcess:
     """The `ProcessService` of a simulated node, which has no listeners, tasks or Sentinel port."""
 
+    export_in_child = None
+
     def __init__(self, host: "Host") -> None:
         self._host = host
 
@@ -111,6 +113,10 @@ class SimulatedProcess:
 class Host(Runtime):
     """One simulated server process. Subclasses implement its life cycle."""
 
+    # Set by the constructor of `Node`.
+    send_messages: Callable[[], None]
+    on_end_of_turn: Callable[[], None]
+
     def __init__(self, world: World, number: int, options: dict[str, str]) -> None:
         self.world = world
         self.id = number
@@ -136,10 +142,8 @@ class Host(Runtime):
         """Discard all in-memory state, as a process restart does."""
         self.current_client: Client | None = None
         self.before_replies: Callable[[], None] | None = None
-        self.check_memory: Callable[[], None] | None = None
         self._turn_requested = self._in_turn = False
         self._ready_clients: list[Client] = []
-        self.send_messages: Callable[[], None] = lambda: None
         self.storage = NodeStorage(self.disk, DIRECTORY)
         self.storage.volume.file_bytes_min, self.storage.volume.buffer_bytes = 2 << 10, 256
         self.cache_bytes = CACHE_BYTES[self.rng.below(len(CACHE_BYTES))]
@@ -150,7 +154,7 @@ class Host(Runtime):
         self.node.backups = BackupService(
             self.config, host, self.node.replicas, self.node.snapshot_managers
         )
-        self.node.snapshots = SnapshotScheduler(self.config, host, self.node.snapshot_managers)
+        self.node.checkpoints = CheckpointScheduler(self.config, host, self.node.snapshot_managers)
         self.node.long_replies = SimulatedStreamedReplies(self)
 
     def retire(self) -> None:
@@ -205,10 +209,6 @@ class Host(Runtime):
         for client in ready:
             client.send_replies()
         self.on_end_of_turn()
-
-    def on_end_of_turn(self) -> None:
-        """Run the subclass's work at the end of each turn."""
-        raise NotImplementedError
 
     def start_sync(self, lsn: int) -> None:
         """Sync the WAL, inline or after a random delay during which the node may crash."""

@@ -61,6 +61,10 @@ class Member(product.ClusterCoordinator):
     def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> Any:
         return SimulatedPeers(self.view, self._host)
 
+    def digest_computed(self, partition: int, index: int, digest: str) -> None:
+        self._host.digest_computed(partition, index, digest)
+        super().digest_computed(partition, index, digest)
+
     def _forget_peer(self, number: int) -> None:
         self.network.links.pop(number, None)
 
@@ -130,8 +134,7 @@ class Machine(Host):
     def _open(self, opening: Steps[Wal]) -> None:
         self.wal = finish(opening)
         self.wal.cache_bytes = LOG_CACHE_BYTES
-        self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
-        self.wal.when_full = self._disk_space.update_refusal
+        self.log_writer = LogWriter(self.wal, self, True, self._disk_space.update_refusal)
         self._bootstrap()
 
     def _join(self) -> None:
@@ -292,11 +295,8 @@ class Machine(Host):
                 if message.recipient == self.number:
                     self.member.partitions.handle_message(partition, message)
 
-    def on_end_of_turn(self) -> None:
-        """Answer clients blocked in WAIT, and enforce the memory limit."""
-        self.member.end_turn()
-        if self.node.memory.limit_bytes:
-            self.node.memory.end_turn()
+    def digest_computed(self, partition: int, index: int, digest: str) -> None:
+        """See the digest of a checkpoint before the other replicas do; a hook for subclasses."""
 
     def _tick(self) -> None:
         self.later(100 * MILLISECOND * 1000 // self.speed_per_mille, self._tick)
@@ -310,7 +310,7 @@ class Machine(Host):
         self.node.users.poll()
         self._disk_space.tick()
         self.world.count("disks full", bool(self.node.write_refusal))
-        self.node.snapshots.tick()
+        self.node.checkpoints.tick()
         self.storage.trim_cache(self.cache_bytes)
         self._prepare_spare()
         self.node.search.tick()

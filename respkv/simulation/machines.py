@@ -86,7 +86,7 @@ class Machines(Generic[Kind]):
         """Deliver a pub/sub message to a member: in order, and at most once."""
         target = self.nodes[self.machine_of[number]]
         if target.booted and (node.id, target.id) not in self.network.cut:
-            deliver = partial(target.member.network.on_publication, channel, message)
+            deliver = partial(target.member.handle_publication, channel, message)
             target.later(self.latency(node.id, target.id), deliver)
 
     def latency(self, sender: int, recipient: int) -> int:

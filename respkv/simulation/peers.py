@@ -1,10 +1,8 @@
 """The simulated `PeerNetwork`: like the real one, it sends one frame per peer and turn."""
 
-from collections.abc import Callable
 from typing import Protocol
 
 from respkv.cluster.view import ClusterView
-from respkv.network.peer.fault_hook import FaultHook
 from respkv.network.peer.protocol import PeerCounters
 from respkv.replica.protocol.codec import PeerMessage
 
@@ -62,10 +60,6 @@ class SimulatedPeers:
         self.links: dict[int, SimulatedLink] = {}  # by member number
         self.announcement = b""
         self.replaced: set[str] = set()
-        self.on_introduction: object = None  # the simulator has no handshake
-        self.on_announcement: object = None
-        self.on_publication: Callable[[bytes, bytes], object] = lambda channel, message: None
-        self.fault_hook = FaultHook()
         self.last_received: dict[int, float] = {}
         self._view = view
         self._wires = wires

@@ -20,7 +20,7 @@ def saved(node: LocalNode) -> list[int]:
     assert node.call("BGSAVE") == b"Background saving started"
     wait_for_save(node)
     assert b"rdb_last_bgsave_status:ok" in node.call("INFO", "persistence")
-    durable = re.findall(r"snapshot of partition (\d+) at index \d+ is durable", node.log_text())
+    durable = re.findall(r"checkpoint of partition (\d+) at index \d+ is durable", node.log_text())
     return sorted(map(int, durable))
 
 

@@ -16,7 +16,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
 from respkv.replica.apply.replay import apply_entry
-from respkv.scripts.preemption import Run
+from respkv.scripts.preemption import Task
 from respkv.semantics import SEMANTICS
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
@@ -204,7 +204,7 @@ class Ours:
 
     def call_while(self, argv: Argv, is_time_up: Callable[[], bool]) -> bytes:
         """Like `call`, but kill a script as soon as `is_time_up` returns true."""
-        run = Run(lambda: self.call(argv), is_time_up)
+        run = Task(lambda: self.call(argv), is_time_up)
         while not run.resume():
             run.must_abort = True
         return run.result

@@ -8,6 +8,7 @@ from respkv.entry import Entry
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.apply.replay import apply_entry
@@ -26,10 +27,10 @@ class Replicas:
     def __init__(self, seed=0):
         self.model, self.index = Keyspace(1), 0
         self.replicas = [Keyspace(1)]
-        self.replicas[0].node.child_backing = lambda _: Backing()
+        self.replicas[0].node.services = NoNode(lambda _: Backing())
         for stored in (StoredKeyspace(seed), StoredKeyspace(seed, 3_000)):
             child = Backing(FileSet(stored.file_set.volume, 1), stored.budget)
-            stored.keyspace.node.child_backing = lambda _, child=child: child.another()
+            stored.keyspace.node.services = NoNode(lambda _, child=child: child.another())
             stored.keyspace.resize_databases(1)
             self.replicas.append(stored.keyspace)
 

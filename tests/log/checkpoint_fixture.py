@@ -44,7 +44,7 @@ class SavingVoter(OneVoter):
 
     def request_end_of_turn(self):
         if self.manager is None and hasattr(self, "replica"):  # before anything is applied
-            self.manager = SnapshotManager(self.replica)
+            self.manager = SnapshotManager(self.replica, self)
         super().request_end_of_turn()
 
     def run_steps(self, steps):

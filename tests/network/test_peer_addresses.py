@@ -8,6 +8,7 @@ import pytest
 
 from respkv.network.peer.transport import PeerNetwork
 from tests.harness.wait import until
+from tests.network.peers import peer_network
 
 pytestmark = pytest.mark.system
 
@@ -37,7 +38,7 @@ class FakeResolver:
 
 
 def network(number: int, names: FakeResolver, states: list[tuple[int, bool]]) -> PeerNetwork:
-    return PeerNetwork(
+    return peer_network(
         number, f"node-{number}", "cluster", b"secret", lambda *_: None,
         lambda peer, up: states.append((peer, up)), 1 << 20, lambda: 0.1, resolve=names,
     )  # fmt: skip

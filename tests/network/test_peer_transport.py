@@ -16,11 +16,12 @@ from respkv.network.peer import protocol
 from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
 from respkv.network.peer.send_queue import CHUNK, MESSAGES, PeerQueue, message_bounds
-from respkv.network.peer.transport import UNAUTHENTICATED_MAX, PeerNetwork
+from respkv.network.peer.transport import UNAUTHENTICATED_MAX
 from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.semantics import SEMANTICS
 from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
+from tests.network.peers import peer_network
 
 HOST = "127.0.0.1"
 SECRET = b"open sesame"
@@ -85,7 +86,7 @@ class Node:
         self.inbox: list[tuple[int, PeerMessage]] = []
         self.states: list[tuple[int, bool]] = []
         self.port = 0
-        self.network = PeerNetwork(
+        self.network = peer_network(
             number, f"node-{number}", cluster_id, secret, self._message, self._state,
             queue_bytes_max,
             lambda: TIMEOUT_SECONDS,  # down only when dialing fails, not when this process stalls

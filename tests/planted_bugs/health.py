@@ -66,8 +66,8 @@ BUGS = [
     ),
     PlantedBug(
         "rolled-back directory is accepted",
-        "cluster/runs.py",
-        [("run.start > reported.start and run.lsn < reported.lsn", "False")],
+        "cluster/incarnations.py",
+        [("each.start > reported.start and each.lsn < reported.lsn", "False")],
         scenario="wrong-directory",
     ),
     PlantedBug(

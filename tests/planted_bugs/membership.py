@@ -68,7 +68,7 @@ BUGS = [
     PlantedBug(
         "split: parent is saved before its child",
         "replica/snapshots/checkpointer.py",
-        [(" or self._storage.is_log_needed(replica.partition)", "")],
+        [(" or self._hooks.is_log_needed(replica.partition)", "")],
         simulation=_SPLITS,
     ),
     PlantedBug(
@@ -80,7 +80,7 @@ BUGS = [
     PlantedBug(
         "split: new leader proposes behind FINISH",
         "replica/replica.py",
-        [("(self.is_rerouting or not self.serving)", "self.is_rerouting")],
+        [("self.routing.value == ROUTED and not self.serving", "False")],
         test=_FINISH + "test_a_write_that_waits_for_the_next_leader_reaches_the_child",
     ),
     PlantedBug(

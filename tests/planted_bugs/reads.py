@@ -64,8 +64,8 @@ BUGS = [
         "ReadIndex read of uncommitted script writes",
         "replica/core/reads.py",
         [
-            ("while not self.is_ahead:", "while self.speculative_run is None:"),
-            ("done_serial or self.lost_state:", "done_serial:"),
+            ("while not self.is_ahead:", "while self.state.speculation is None:"),
+            ("done_serial or self.state.is_lost:", "done_serial:"),
         ],
         test="tests/cluster/failover/test_dirty_reads.py::"
         "test_a_read_confirmed_after_an_uncommitted_script_is_not_dirty",

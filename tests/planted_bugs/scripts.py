@@ -15,11 +15,11 @@ BUGS = [
         "replica/core/execution.py",
         [
             (
-                "        items = run.pop_rest()\n",
+                "        items = speculation.pop_rest()\n",
                 """\
-        items = run.pop_rest()
-        self.deliver(replica, run)
-        run.outcomes = []
+        items = speculation.pop_rest()
+        self.deliver(replica, speculation)
+        speculation.outcomes = []
 """,
             )
         ],
@@ -30,10 +30,10 @@ BUGS = [
         "replica/core/execution.py",
         [
             (
-                "        items = run.pop_rest()\n",
+                "        items = speculation.pop_rest()\n",
                 """\
-        items = run.pop_rest()
-        for outcome in run.outcomes:
+        items = speculation.pop_rest()
+        for outcome in speculation.outcomes:
             for message in outcome.messages:
                 self._runtime.notifier.publish(*message)
 """,
@@ -46,11 +46,8 @@ BUGS = [
         "replica/replica.py",
         [
             (
-                """\
-        self.speculative_run = None
-        self.lost_state = self.raft.lost_state = True
-""",
-                "        self.speculative_run = None\n",
+                "speculation.term:\n            self._lose_state()",
+                "speculation.term:\n            self.state.end_speculation()",
             )
         ],
         share="scripts",
@@ -86,7 +83,7 @@ BUGS = [
     ),
     PlantedBug(
         "effects of a failed script are not logged",
-        "replica/apply/speculative_run.py",
+        "replica/apply/speculation.py",
         [
             (
                 "            if type(reply) is BlockedReply:\n",

@@ -42,6 +42,7 @@ class OneVoter(Clock):
     """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
     inputs = 0  # see `Runtime`
+    export_in_child = None  # see `CheckpointHooks`
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
         """`follower`, if given, is a second voter that grants its vote and then stays silent."""
@@ -51,7 +52,7 @@ class OneVoter(Clock):
         self.disk = disk
         self.storage = NodeStorage(disk, "data")
         self.wal = Wal.open(disk, "data", SEGMENT_BYTES)
-        self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
+        self.log_writer = LogWriter(self.wal, self, wait_for_sync=True, when_full=lambda: None)
         voters = [1, follower] if follower else [1]
         self.replica = finish(
             recovering_replica(self.wal, self.log_writer, self, self, 0, 1, voters, databases=1)
@@ -104,6 +105,20 @@ class OneVoter(Clock):
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
         """Return a fixed error instead of a redirect."""
         return b"LOADING"
+
+    def before_truncating(self, partition, index):
+        """Keep nothing: there are no backups."""
+        return ()
+
+    def is_log_needed(self, partition):
+        """Return False: there are no splits."""
+        return False
+
+    def digest_begun(self, partition, index):
+        """Do nothing: there are no peers."""
+
+    def digest_computed(self, partition, index, digest):
+        """Do nothing: there are no peers."""
 
     def turns(self) -> None:
         """End turns until no further turn is requested."""

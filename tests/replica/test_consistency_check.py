@@ -10,7 +10,7 @@ from tests.replica.one_voter import OneVoter, RecordingClient
 
 def test_one_mismatch_requests_a_digest_and_a_majority_marks_divergence() -> None:
     node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
-    manager = SnapshotManager(node.replica)
+    manager = SnapshotManager(node.replica, node)
     raft = node.replica.raft
     for number in range(20):
         node.submit(RecordingClient(), b"SET", b"key", b"%d" % number)
@@ -24,9 +24,9 @@ def test_one_mismatch_requests_a_digest_and_a_majority_marks_divergence() -> Non
     assert not manager.checkpointer.is_due(False)  # that digest is for another index
     checker.handle_report(2, {"0": [9, 5, "another"]})
     assert manager.checkpointer.is_due(False)
-    assert not node.replica.is_diverged
+    assert not node.replica.state.needs_snapshot
     checker.handle_report(3, {"0": [9, 5, "another"]})
-    assert node.replica.is_diverged
+    assert node.replica.state.needs_snapshot
     node.turns()
     assert not node.replica.leads
     assert checker.report() == {"0": [0, 0, ""]}

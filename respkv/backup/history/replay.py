@@ -14,6 +14,7 @@ from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.replay import apply_entry
@@ -84,7 +85,7 @@ class _Replay:
         def child_backing(number: int) -> Backing | None:
             return None if number in self._roots else scratch.backing.another()
 
-        keyspace.node.child_backing = child_backing
+        keyspace.node.services = NoNode(child_backing)
         for entry in self._entries(partition, keyspace):
             apply_entry(keyspace, entry)
             while keyspace.free_some(FREED_AT_ONCE):

@@ -16,7 +16,7 @@ def run_logged(keyspace: Keyspace, argv: Argv) -> Reply:
     """Record a command as an effect for the log, and apply it exactly as the replicas will."""
     command = lookup(argv[0])
     if command is None or keyspace.context.effects is None:
-        raise InvariantViolation(f"cannot log {argv[0]!r}: unknown, or not in a speculative run")
+        raise InvariantViolation(f"cannot log {argv[0]!r}: unknown, or not in a speculation")
     if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
         raise refused  # as the replicas would
     keyspace.context.effects.add(keyspace.db_index, argv)

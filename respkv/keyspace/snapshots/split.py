@@ -37,7 +37,7 @@ def shard_keyspace(keyspace: Keyspace) -> None:
 def begin_split(keyspace: Keyspace, layout: Layout) -> None:
     """Start the split that creates the last partition of `layout`."""
     if keyspace.split.halves is None and keyspace.split.partitions < layout.count:
-        backing = keyspace.node.child_backing(layout.count - 1)
+        backing = keyspace.node.services.child_backing(layout.count - 1)
         lower, upper = Half(keyspace.backing.another()), None if backing is None else Half(backing)
         keyspace.split.halves = Halves(keyspace.databases[0], layout, lower, upper)
         keyspace.touched = set()

@@ -141,6 +141,8 @@ class PeerNetwork:
     is never logged. `resolve` resolves host names. `grace_seconds` returns how long a lost link may
     take to reopen before `on_state` reports it down. `older_secrets` are accepted besides `secret`.
     `on_removal(node_id)` is called when that peer proves that this node is no longer a member.
+    `on_introduction` gets a node id, its introduction, that of a process with the same id that is
+    connected already (empty: none), and the host that it connects from. It may raise `Refused`.
     """
 
     def __init__(
@@ -157,19 +159,22 @@ class PeerNetwork:
         resolve: Resolve = socket.getaddrinfo,
         tls: PeerTls | None = None,
         older_secrets: Sequence[bytes] = (),
-        on_removal: Callable[[str], None] | None = None,
+        *,
+        on_removal: Callable[[str], None],
+        on_introduction: Callable[[str, bytes, bytes, str], None],
+        on_announcement: Callable[[bytes], None],
+        on_publication: Callable[[bytes, bytes], object],
+        fault_hook: FaultHook,
     ) -> None:
         self.node_number = node_number
         self.identity = Identity(
             node_id, cluster_id, secret, introduction=introduction, older_secrets=older_secrets
         )
         self._on_removal = on_removal
-        self.on_announcement: Callable[[bytes], None] = lambda _: None
-        self.on_publication: Callable[[bytes, bytes], object] = lambda *_: None
-        # Called with a node id, its introduction, the introduction of a process with the same id that
-        # is connected already (empty: none), and the host that it connects from; raises Refused.
-        self.on_introduction: Callable[[str, bytes, bytes, str], None] = lambda *_: None
-        self.fault_hook = FaultHook()
+        self.on_introduction = on_introduction
+        self.on_announcement = on_announcement
+        self.on_publication = on_publication
+        self.fault_hook = fault_hook
         self.announcement = b""  # sent to each peer when its link opens
         self.replaced: set[str] = set()  # ids of nodes that have been replaced
         self._names = NameResolver(resolve)
@@ -233,8 +238,7 @@ class PeerNetwork:
         link.set_target(node_id, tuple(hosts), port, wants_tls)
 
     def _removed(self, witness_id: str) -> None:
-        if self._on_removal is not None:
-            self._on_removal(witness_id)
+        self._on_removal(witness_id)
 
     def introduce(self, introduction: bytes) -> None:
         """Set this node's introduction; a change reopens every link."""

@@ -114,7 +114,7 @@ class AccessControl:
         self._loads = 0
         self._ticks = 0
         self._is_persisted = True
-        self._awaits_data = False  # `rules` still come from the previous run
+        self._awaits_data = False  # `rules` still come from the previous process
         self._version = 0
         self._config = config
         self._clients = clients
@@ -207,7 +207,7 @@ class AccessControl:
     # --- startup -----------------------------------------------------------------------------
 
     def load_at_startup(self, persisted: dict[bytes, bytes]) -> None:
-        """Enforce the previous run's users, or a changed ACL file, until the log has been read.
+        """Enforce the previous process's users, or a changed ACL file, until the log has been read.
 
         Raises:
             ConfigError: the file is invalid, or it is empty and would remove the password.

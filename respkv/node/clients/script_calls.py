@@ -8,11 +8,10 @@ from typing import Any, Final, NamedTuple
 from respkv.acl.user import User
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import ADMIN, INTERNAL, Argv, Command
-from respkv.errors import CommandError, TryAgain
+from respkv.errors import NotAllowedInScript, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.wait_aof import parse_waitaof
 from respkv.scripts.as_user import permissions_in
-from respkv.scripts.redis_call import NOT_ALLOWED
 from respkv.wire.reply import Reply
 
 # These commands read keyspaces directly, so they must not run while one holds uncommitted writes.
@@ -54,7 +53,7 @@ class ScriptCalls:
             parse_waitaof(argv)
             return [0, 0]
         if not self._is_callable(command):
-            raise CommandError(NOT_ALLOWED)
+            raise NotAllowedInScript
         if name in READS_KEYSPACES and any(
             [each.is_ahead and each.keyspace is not keyspace for each in node.replicas()]
         ):

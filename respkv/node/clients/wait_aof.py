@@ -37,13 +37,18 @@ def parse_waitaof(argv: Argv) -> tuple[int, int, int]:
 
 
 class FsyncChecks:
-    """Syncs this node's log on request. A node with peers sets `peers` and `call`."""
+    """Syncs this node's log on request."""
 
     def __init__(
-        self, runtime: NodeRuntime, loop: Loop, replicas: Callable[[], list[Replica]]
+        self,
+        runtime: NodeRuntime,
+        loop: Loop,
+        replicas: Callable[[], list[Replica]],
+        peers: Callable[[], list[int]],
+        call: Call,
     ) -> None:
-        self.peers: Callable[[], list[int]] = list  # returns those that are reachable
-        self.call: Call = lambda *_: None
+        self.peers = peers  # returns those that are reachable
+        self.call = call
         self.loop = loop
         self.replicas = replicas
         self._runtime = runtime

@@ -6,7 +6,6 @@ import json
 import logging
 import time
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from respkv.cluster.addresses import bound_hosts, listening_host, node_info, set_addresses
@@ -34,6 +33,7 @@ from respkv.cluster.view import (
 )
 from respkv.commands.table import Command
 from respkv.errors import InvariantViolation
+from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
@@ -62,8 +62,10 @@ from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
 from respkv.node.cluster_service import Follower, Link, PublishCounters, SettingsChange
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
+from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
+from respkv.node.pubsub.broker import Kind, Publisher
 from respkv.node.replicated.broadcast import Broadcaster
 from respkv.node.replicated.cluster_mode import configure_cluster_mode, route_clients
 from respkv.node.replicated.failover import ManualFailover
@@ -76,6 +78,7 @@ from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.semantics import SETTINGS_SEMANTICS
 from respkv.steps import Steps
+from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
@@ -89,7 +92,8 @@ NO_REPLICA = (
 class ClusterCoordinator:
     """Wires up the components of a node with peers, in replicated or cluster mode.
 
-    This is `node.mode` and `node.cluster`: it implements the protocols `Mode` and `ClusterService`.
+    This is `node.mode` and `node.cluster`: it implements the protocols `Mode` and `ClusterService`,
+    and `PartitionsOwner`.
     """
 
     network: PeerNetwork
@@ -145,7 +149,7 @@ class ClusterCoordinator:
 
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
-        self.partitions = Partitions(self.node, view, self.membership.starts, self._adopt)
+        self.partitions = Partitions(self.node, view, self.membership.starts, self)
         self.splits = SplitLeader(self.node, self.partitions)
 
     # --- starting ----------------------------------------------------------------------------
@@ -212,19 +216,7 @@ class ClusterCoordinator:
         )
         self.network = self._new_network(initial_cluster, self._introduction())
         self.partitions.network = self.network
-        self.network.fault_hook = self.node.fault_hook
-        self.network.on_introduction = self._handle_introduction
-        self.network.on_announcement = self._handle_announcement
-        self.network.on_publication = self.node.pubsub.deliver
-        self.node.pubsub.to_other_nodes = self._publish
-        if initial_cluster.databases:  # nodes change modes one by one, so the format stays
-            self.network.on_publication = partial(deliver_at_once, self.node.pubsub)
-            self.node.pubsub.to_other_nodes = lambda to, text: self._publish(
-                CHANNEL_MARK + to, text
-            )
         self.partitions.initial_databases = initial_cluster.databases
-        self.partitions.on_sharded = self._enter_cluster_mode
-        self.node.runtime.send_messages = self.partitions.flush
         self._has_network = True
         self.version_gate = VersionGate(
             self.membership, view, self.members, self.network, self._semantics_raised
@@ -234,13 +226,14 @@ class ClusterCoordinator:
         self.consistency_check = ConsistencyChecker(
             own_number, partitions.groups, partitions.snapshot_managers, self._announce
         )
-        storage = self.node.runtime.storage
-        storage.on_digest_begun = self.consistency_check.begun
-        storage.on_digest = self.consistency_check.durable
-        self.rebalancer = Rebalancer(
-            partitions, self.node.runtime, self.membership, self._first_voters
-        )
         self._children = Children(self.node, partitions, self.membership, lambda: self.topology)
+        self.rebalancer = Rebalancer(
+            partitions,
+            self.node.runtime,
+            self.membership,
+            self._first_voters,
+            self.has_dependent_child,
+        )
         return initial_cluster
 
     def members(self) -> dict[int, Member]:
@@ -254,6 +247,36 @@ class ClusterCoordinator:
         """Send a pub/sub message to one peer or, by default, to all reachable ones."""
         self.network.publish(channel, message, recipient)
         self.node.runtime.request_end_of_turn()
+
+    @property
+    def orders_messages(self) -> bool:
+        """Whether the leader orders pub/sub messages, as in replicated mode."""
+        return self._broadcaster is not None
+
+    def relay(
+        self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
+    ) -> None:
+        """Send a client's message to the peers."""
+        if self._broadcaster is not None:
+            self._broadcaster.sequencer.publish(channel, message, to_shard, publisher)
+        elif self._has_network:
+            # Nodes leave replicated mode one by one, so such a cluster keeps that mode's format.
+            mark = CHANNEL_MARK if self.partitions.initial_databases else b""
+            self._publish(mark + channel, message)
+
+    def handle_publication(self, channel: bytes, message: bytes) -> None:
+        """Deliver a peer's pub/sub message."""
+        if self._sequencer is not None:
+            self._sequencer.receive(channel, message)
+        elif self.partitions.initial_databases:
+            deliver_at_once(self.node.pubsub, channel, message)
+        else:
+            self.node.pubsub.deliver(channel, message)
+
+    def subscription_changed(self, kind: Kind, name: bytes) -> None:
+        """In replicated mode, have the peers learn the new number of subscribers."""
+        if self._broadcaster is not None:
+            self._broadcaster.gossip.note_change(kind, name)
 
     def _introduction(self) -> bytes:
         """Build this node's handshake introduction, and put its addresses into the view."""
@@ -271,7 +294,7 @@ class ClusterCoordinator:
             "tls_links": has_tls_links(self.node.config),
             "starts": self.membership.starts,
             "run_id": self.membership.run_id,
-            "runs": self.membership.runs,
+            "runs": self.membership.incarnations,
             "requirepass": self.node.config.has_own_password,
             **VERSION_INFO,
         }
@@ -300,6 +323,10 @@ class ClusterCoordinator:
             tls=self.node.certificates.links,
             older_secrets=older_secrets,
             on_removal=self._handle_removal,
+            on_introduction=self._handle_introduction,
+            on_announcement=self._handle_announcement,
+            on_publication=self.handle_publication,
+            fault_hook=self.node.fault_hook,
         )
 
     def join(self) -> None:
@@ -446,10 +473,10 @@ class ClusterCoordinator:
             self.metadata.topology = topology
         self._follow_topology()
         if not topology.on_every_node:
-            self._enter_cluster_mode()
+            self.enter_cluster_mode()
         return True
 
-    def _enter_cluster_mode(self) -> None:
+    def enter_cluster_mode(self) -> None:
         """Leave replicated mode, whose end the log or the topology has shown."""
         node, broadcaster = self.node, self._broadcaster
         if broadcaster is None or node.replica.is_script_running():  # then `tick` tries again
@@ -522,7 +549,6 @@ class ClusterCoordinator:
             node, partitions, calls, self._publish, self.membership.starts
         )
         self._sequencer = self._broadcaster.sequencer
-        self.network.on_publication = self._sequencer.receive
         self._failover = ManualFailover(partitions)
         return partitions.replicas[0]
 
@@ -543,7 +569,7 @@ class ClusterCoordinator:
             self.sharding.counts.tick()
             check_min_replicas(self.node)
             if not self.topology.on_every_node:
-                self._enter_cluster_mode()
+                self.enter_cluster_mode()
         elif self._sequencer is not None:
             self._sequencer.tick()
         if self.early_replacement is not None:
@@ -647,6 +673,47 @@ class ClusterCoordinator:
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica, including the metadata group's."""
         return list(self.partitions.snapshot_managers.values())
+
+    def send_messages(self) -> None:
+        """Send the messages that are queued for peers."""
+        if self._has_network:
+            self.partitions.flush()
+
+    def reachable_peers(self) -> list[int]:
+        """Return the numbers of the other nodes that are up."""
+        return self.view.reachable_peers()
+
+    def call_peers(
+        self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
+    ) -> None:
+        """Run a node RPC."""
+        self.partitions.node_calls.call(peers, argv, done)
+
+    def child_backing(self, partition: int) -> Backing | None:
+        return self._children.backing(partition)
+
+    def is_log_needed(self, partition: int) -> bool:
+        return self._children.is_log_needed(partition)
+
+    def has_dependent_child(self, partition: int) -> bool:
+        return self._children.has_dependent_child(partition)
+
+    def parent_split(self, parent: Replica) -> None:
+        self._children.parent_split(parent)
+
+    def digest_begun(self, partition: int, index: int) -> None:
+        self.consistency_check.begun(partition, index)
+
+    def digest_computed(self, partition: int, index: int, digest: str) -> None:
+        self.consistency_check.durable(partition, index, digest)
+
+    def adopt(self, replica: Replica) -> None:
+        self._adopt(replica)
+
+    def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
+        """Run a command that a peer broadcasts in replicated mode; cluster mode ignores it."""
+        if self._broadcaster is not None:
+            self._broadcaster.handle_rpc(sender, argv, answered)
 
     def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Take over a command that replicated mode broadcasts, or that needs a peer's script."""

@@ -179,7 +179,7 @@ class HealthMonitor:
         replicas = self._partitions.replicas
         self._behind.intersection_update(replicas)
         for partition, replica in replicas.items():
-            if replica.is_diverged:
+            if replica.state.needs_snapshot:
                 self._behind.add(partition)
             elif partition in self._behind and partition not in self._reads and replica.follows:
                 self._read(replica)

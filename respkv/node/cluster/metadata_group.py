@@ -108,13 +108,13 @@ class MetadataGroup:
         if report is not self.reports.get(self._view.own_number):
             self.handle_report(self._view.own_number, report)
         replica = self._partitions.groups.get(METADATA)
-        if replica is not None and not replica.lost_state:
+        if replica is not None and not replica.state.is_lost:
             with suppress(RecordDamaged):
                 self._read_topology(replica)
         self.repair.tick(self.topology)
         if replica is None:
             return
-        if replica.serving and replica.is_settled and not replica.lost_state:
+        if replica.serving and replica.is_settled and not replica.state.is_lost:
             self._automatic_splits.tick(self.topology)
             if self._has_work():
                 self._propose_changes(replica)

@@ -10,7 +10,7 @@ from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.replica.snapshots.repair import INSTALLED_PER_BYTE
+from respkv.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
 from respkv.wire.reply import Reply
 
 REPORT: Final = b"NODE-REPORT"  # needs `REPAIR_SEMANTICS`; the reply is a `NodeReport` as JSON

@@ -5,6 +5,7 @@ replica deletes it, and persists only its term, its vote and its last log positi
 """
 
 import logging
+from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.cluster.placement.partition import config_epoch_of
@@ -34,8 +35,13 @@ class Rebalancer:
         runtime: NodeRuntime,
         membership: Membership,
         first_voters: dict[int, list[int]],
+        has_dependent_child: Callable[[int], bool],
     ) -> None:
-        """`first_voters` maps each partition to its initial voters."""
+        """`first_voters` maps each partition to its initial voters.
+
+        A replica is not deleted while `has_dependent_child` holds for its partition.
+        """
+        self._has_dependent_child = has_dependent_child
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._runtime = runtime
@@ -60,7 +66,7 @@ class Rebalancer:
         """Open and delete local replicas as the topology requires."""
         own = self._view.own_number
         for partition, placement in topology.placements.items():
-            if partition in self._busy or self._runtime.storage.has_dependent_child(partition):
+            if partition in self._busy or self._has_dependent_child(partition):
                 continue
             replica = self._partitions.groups.get(partition)
             if replica is None and placement.holds(own):

@@ -4,7 +4,7 @@ Raft relies on each node remembering its votes and entries. A directory that was
 backup or a disk snapshot has forgotten some. There are two defences:
 
 - Nodes report how far their logs are synced, and refuse a peer that comes back with less
-  (`cluster/runs.py`). The refused node learns why from their announcements, and stops permanently.
+  (`cluster/incarnations.py`). The refused node learns why from their announcements, and stops permanently.
 - A node remembers which entries it saw committed, and stops before it truncates one. That catches
   a leader whom a rolled-back node helped to elect while no better informed peer was running.
 
@@ -22,7 +22,7 @@ import zlib
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.cluster.runs import Position, decode_positions, is_rolled_back
+from respkv.cluster.incarnations import Position, decode_positions, is_rolled_back
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.network.peer.handshake import CopiedNode, Malformed
@@ -78,7 +78,7 @@ class RollbackGuard:
         self._directory = directory
         self._announce = announce
         self._reported: dict[str, Position] = {}  # by node id; never learnt from a third node
-        self._refused: dict[str, str] = {}  # by node id: the run that was refused last
+        self._refused: dict[str, str] = {}  # by node id: the incarnation that was refused last
         self._committed: dict[int, tuple[int, int]] = {}  # term and index, by partition
         self._witness = ""  # the node that found this directory rolled back
         self._is_removed = False
@@ -95,10 +95,10 @@ class RollbackGuard:
             raise self._removed()
         if self._witness:
             raise self._rolled_back()
-        membership.begin_run(node.runtime.wal.durable_lsn)
+        membership.begin_incarnation(node.runtime.wal.durable_lsn)
 
     def start(self) -> None:
-        """Protect the entries that earlier runs saw committed from truncation."""
+        """Protect the entries that earlier incarnations saw committed from truncation."""
         for partition, replica in self._partitions.groups.items():
             if self._is_reset:
                 replica.poison.mark_committed(0)
@@ -133,13 +133,13 @@ class RollbackGuard:
     # --- peers -------------------------------------------------------------------------------
 
     def report(self, recipient: str = "") -> dict[str, Any]:
-        """Return this node's runs and synced LSN, and what `recipient` or all peers reported."""
+        """Return this node's incarnations and synced LSN, and what `recipient` or all peers reported."""
         seen = {key: at for key, at in self._reported.items() if recipient in ("", key)}
         lsn = self._node.runtime.wal.durable_lsn
-        return {"runs": self._membership.runs, "lsn": lsn, "seen": seen}
+        return {"runs": self._membership.incarnations, "lsn": lsn, "seen": seen}
 
     def admit(self, node_id: str, introduction: bytes, connected: bytes) -> dict[str, Any]:
-        """Check a peer's introduction, and return its fields without the runs.
+        """Check a peer's introduction, and return its fields without the incarnations.
 
         `connected` is the introduction of a connected process with the same node id, if any.
 
@@ -149,20 +149,20 @@ class RollbackGuard:
         try:
             peer_info: dict[str, Any] = json.loads(introduction)
             starts, run_id = int(peer_info["starts"]), str(peer_info["run_id"])
-            runs = decode_positions(peer_info.pop("runs", []))  # none before 0.3.0
+            incarnations = decode_positions(peer_info.pop("runs", []))  # none before 0.3.0
             other = json.loads(connected)["run_id"] if connected else run_id
         except (ValueError, KeyError, TypeError):
             raise Malformed("the peer's introduction is malformed") from None
         if other != run_id:
             raise CopiedNode(f"another process with node id {node_id} is connected")
-        if runs and self._refuses(node_id, runs):
+        if incarnations and self._refuses(node_id, incarnations):
             raise CopiedNode(
                 f"node {node_id} has acknowledged more than this directory holds; start it with "
                 f"its current directory, or with an empty one and respkv cluster replace {node_id}"
             )
         known = self._membership.peers.get(node_id, {})
-        is_known_run = (starts, run_id) == (known.get("starts"), known.get("run_id"))
-        if not is_known_run and starts <= known.get("starts", 0):
+        is_known_incarnation = (starts, run_id) == (known.get("starts"), known.get("run_id"))
+        if not is_known_incarnation and starts <= known.get("starts", 0):
             raise CopiedNode(
                 f"node {node_id} has been started {known['starts']} times, "
                 f"but this directory records only {starts}"
@@ -184,11 +184,11 @@ class RollbackGuard:
         if seen is not None and self._lacks(seen):
             self._stop(peer.node_id)
             return
-        runs = decode_positions(report["runs"])
-        if not runs or self._refuses(peer.node_id, runs):
+        incarnations = decode_positions(report["runs"])
+        if not incarnations or self._refuses(peer.node_id, incarnations):
             return
         self._refused.pop(peer.node_id, None)
-        position = runs[-1]._replace(lsn=int(report["lsn"]))
+        position = incarnations[-1]._replace(lsn=int(report["lsn"]))
         before = self._reported.get(peer.node_id, position)
         self._reported[peer.node_id] = max(before, position)
         # Go by the position that the peer echoes: a report may have been lost with its link.
@@ -197,12 +197,12 @@ class RollbackGuard:
         if before.run_id != position.run_id:
             self._probe(number)
 
-    def _refuses(self, node_id: str, runs: list[Position]) -> bool:
+    def _refuses(self, node_id: str, incarnations: list[Position]) -> bool:
         reported = self._reported.get(node_id)
-        if reported is None or not is_rolled_back(runs, reported, node_id in self._refused):
+        if reported is None or not is_rolled_back(incarnations, reported, node_id in self._refused):
             return False
-        if self._refused.get(node_id) != runs[-1].run_id:
-            self._refused[node_id] = runs[-1].run_id
+        if self._refused.get(node_id) != incarnations[-1].run_id:
+            self._refused[node_id] = incarnations[-1].run_id
             self._store()
             self._announce()  # the last announcement may have an earlier position of that node
         return True
@@ -216,10 +216,12 @@ class RollbackGuard:
     # --- this node ---------------------------------------------------------------------------
 
     def _lacks(self, position: Position) -> bool:
-        runs = self._membership.runs
-        if position[:2] == runs[-1][:2]:  # a virtual machine can be restored with its memory
+        incarnations = self._membership.incarnations
+        if (
+            position[:2] == incarnations[-1][:2]
+        ):  # a virtual machine can be restored with its memory
             return position.lsn > self._node.runtime.wal.durable_lsn
-        return is_rolled_back(runs, position)
+        return is_rolled_back(incarnations, position)
 
     def _stop(self, witness: str) -> None:
         """Stop, and record why: at the next start only uninformed peers may be running."""

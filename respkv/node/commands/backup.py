@@ -160,7 +160,7 @@ class StatusRequest:
         able = [
             replica
             for replica in node.replicas()
-            if replica.serving or (replica.forwards_writes and replica.follows)
+            if replica.serving or (replica.routing.forwards_writes and replica.follows)
         ]
         self._unanswered = {replica.partition for replica in able}
         node.call_later(CONFIRM_SECONDS if able else 0, self._reply)
@@ -209,7 +209,7 @@ class StatusRequest:
             "replicas": [
                 self._confirmed.get(replica.partition) or self._describe(replica)
                 for replica in node.replicas()
-                if not replica.is_diverged
+                if not replica.state.needs_snapshot
             ],
         }
         if self._knows_splits or count == layout.initial:

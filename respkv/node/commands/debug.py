@@ -190,7 +190,7 @@ def _quicklist(session: Connection, argv: Argv) -> Reply:
 def _digest(session: Connection, argv: Argv) -> Reply:
     """Return the digest of all data; in cluster mode, of the partitions that this node leads."""
     replicas = session.node.replicas()
-    keyspaces = [each.keyspace for each in replicas if each.leads or each.forwards_writes]
+    keyspaces = [each.keyspace for each in replicas if each.leads or each.routing.forwards_writes]
     reply = SteppedReply(dataset_digest(keyspaces), [], looks_up=True)
     size = sum(database.used_bytes() for each in keyspaces for database in each.databases)
     return reply if size > DIGESTED_BYTES else reply.finish()

@@ -88,13 +88,13 @@ def function_kill(session: Connection, argv: Argv) -> Reply:
 def function_stats(session: Connection, argv: Argv) -> Reply:
     node = session.node
     running: Reply = None
-    for run in node.script_control.running():
-        if not isinstance(run.program, Function):
-            raise CommandError(busy_error_line(run.program))
+    for task in node.script_control.running():
+        if not isinstance(task.program, Function):
+            raise CommandError(busy_error_line(task.program))
         running = {
-            b"name": run.program.name,
-            b"command": run.argv,
-            b"duration_ms": int(1000 * (node.command_stats.clock() - run.since)),
+            b"name": task.program.name,
+            b"command": task.argv,
+            b"duration_ms": int(1000 * (node.command_stats.clock() - task.since)),
         }
     libraries = node.libraries()
     counts = {

@@ -41,7 +41,7 @@ from respkv.node.info import info_text, master_of, master_offset, replicas_of
 from respkv.node.info.modules import MODULES
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
-from respkv.node.runtime.snapshot_scheduler import DUE, SAVE
+from respkv.node.runtime.checkpoint_scheduler import DUE, SAVE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -253,13 +253,13 @@ declare_help("COMMAND", flags=CONNECTION, group="server", categories=_CATEGORIES
 )
 def lastsave(session: Connection, argv: Argv) -> Reply:
     """Return the Unix time of the last completed checkpoint, or else of startup."""
-    return int(session.node.snapshots.last_time)
+    return int(session.node.checkpoints.last_time)
 
 
 @command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
 def save(session: Connection, argv: Argv) -> Reply:
     """Take a checkpoint like BGSAVE, and block only this client until it ends."""
-    if session.node.snapshots.is_requested:  # an automatic checkpoint is awaited instead
+    if session.node.checkpoints.is_requested:  # an automatic checkpoint is awaited instead
         raise CommandError(b"ERR Background save already in progress")
     session.wait()
 
@@ -268,7 +268,7 @@ def save(session: Connection, argv: Argv) -> Reply:
         session.node.router.answer(session, OK if ok else failed)
         session.resume()
 
-    session.node.snapshots.start(ended)
+    session.node.checkpoints.start(ended)
     return LATER
 
 
@@ -277,7 +277,7 @@ def bgsave(session: Connection, argv: Argv) -> Reply:
     """Start a checkpoint in the background; SCHEDULE queues it behind a log compaction."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
-    snapshots = session.node.snapshots
+    snapshots = session.node.checkpoints
     is_busy = snapshots.cause != DUE  # an automatic checkpoint only delays this one
     if is_busy and (len(argv) == 1 or snapshots.cause == SAVE):
         raise CommandError(b"ERR Background save already in progress")

@@ -20,7 +20,7 @@ from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
 from respkv.node.info import master_of, modules
-from respkv.node.runtime.snapshot_scheduler import REWRITE
+from respkv.node.runtime.checkpoint_scheduler import REWRITE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -38,7 +38,7 @@ _MODULES: Final = (
 @command(arity=1, flags=_CHANGES, group="server")
 def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
     """Take a checkpoint, which makes the log before it obsolete."""
-    snapshots = session.node.snapshots
+    snapshots = session.node.checkpoints
     if snapshots.cause == REWRITE:
         raise CommandError(b"ERR Background append only file rewriting already in progress")
     outcome = "scheduled" if snapshots.running else "started"

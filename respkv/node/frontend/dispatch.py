@@ -424,7 +424,7 @@ class Dispatcher(Session):
 
     def _defer(self, command: Command, argv: Argv) -> None:
         """Put a command back, so that `resume` dispatches it as if it had just arrived."""
-        self.node.command_stats.call(command.display_name, -1)
+        self.node.command_stats.retract(command.display_name)
         self.wait_with([argv])
 
     # --- blocking commands -------------------------------------------------------------------

@@ -132,7 +132,7 @@ class Multi:
                 return
         except CommandError as error:
             self.is_broken = True
-            node.command_stats.call(command.display_name, -1)  # the dispatcher has counted it
+            node.command_stats.retract(command.display_name)
             node.count_rejected(command)
             router.answer(session, error)
             return

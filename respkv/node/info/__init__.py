@@ -93,7 +93,7 @@ def _persistence(node: Node) -> Fields:
             "loading_loaded_perc": f"{progress.percent():.2f}",
             "loading_eta_seconds": progress.eta_seconds(),
         }
-    snapshots = node.snapshots
+    snapshots = node.checkpoints
     running_seconds = int(time.time() - snapshots.began) if snapshots.running else -1
     return {
         "loading": int(node.loading),

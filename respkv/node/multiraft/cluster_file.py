@@ -6,6 +6,7 @@ The JSON keys, such as "genesis", "register" and "left", are part of the on-disk
 import json
 from typing import Any, Final
 
+from respkv.cluster.incarnations import INCARNATIONS_MAX, Position, decode_positions
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.locator import MOVED, address_fields, at_address, introduction_at
 from respkv.cluster.replacements import (
@@ -14,7 +15,6 @@ from respkv.cluster.replacements import (
     decode_replacements,
     encode_replacements,
 )
-from respkv.cluster.runs import RUNS_MAX, Position, decode_positions
 from respkv.cluster.topology import Topology, first_topology
 from respkv.cluster.view import is_multi_node
 from respkv.config import Config
@@ -59,7 +59,7 @@ class Membership:
         self.semantics = DEFAULT_SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.topology = ""
         self.deleted_replicas: dict[int, DeletedReplicaState] = {}  # by partition
-        self.runs: list[Position] = []  # the latest, oldest first; see cluster/runs.py
+        self.incarnations: list[Position] = []  # the latest, oldest first
         self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
         self.own_address: dict[str, Any] = {}  # once it has moved; see cluster/locator.py
         self.has_requirepass = False  # when the node last ran
@@ -192,15 +192,18 @@ class Membership:
             self._write(self.initial_cluster, self.is_confirmed)
 
     def forget_starts_of_peers(self) -> None:
-        """Reset the peers' recorded start counts, if this directory has a run history."""
-        if self.runs:
+        """Reset the peers' recorded start counts, if this directory lists its incarnations."""
+        if self.incarnations:
             self._persist(
                 "peers", {key: handshake | {"starts": 0} for key, handshake in self.peers.items()}
             )
 
-    def begin_run(self, lsn: int) -> None:
-        """Add this run to `runs`, with the LSN at which the recovered log ends."""
-        self._persist("runs", [*self.runs, Position(self.starts, self.run_id, lsn)][-RUNS_MAX:])
+    def begin_incarnation(self, lsn: int) -> None:
+        """Record this incarnation, with the LSN at which the recovered log ends."""
+        self._persist(
+            "incarnations",
+            [*self.incarnations, Position(self.starts, self.run_id, lsn)][-INCARNATIONS_MAX:],
+        )
 
     def persist_options(self, configured: list[tuple[str, int]], has_requirepass: bool) -> None:
         """Persist the options that the next start is compared with (`member_options.py`)."""
@@ -246,7 +249,7 @@ class Membership:
                 int(partition): DeletedReplicaState(*state)
                 for partition, state in fields.get("left", {}).items()
             }
-            self.runs = decode_positions(fields.get("runs", []))
+            self.incarnations = decode_positions(fields.get("runs", []))
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
             self.own_address = fields.get("address", {})
             self.has_requirepass = fields.get("requirepass", False)
@@ -267,7 +270,7 @@ class Membership:
             "peers": self.peers,
             "semantics": self.semantics,
             "register": self.topology,
-            "runs": self.runs,
+            "runs": self.incarnations,
             "configured": self.configured,
             "address": self.own_address,
             "requirepass": self.has_requirepass,

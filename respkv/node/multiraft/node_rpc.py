@@ -27,15 +27,22 @@ class _PendingCall:
 
 
 class NodeRpc:
-    """Sends and serves node RPCs. `handlers` serves them by command name, and `run` all others."""
+    """Sends and serves node RPCs. `handlers` serves them by command name."""
 
     def __init__(
-        self, node: Node, own_number: int, send: Callable[[int, RpcMessage], None], starts: int
+        self,
+        node: Node,
+        own_number: int,
+        send: Callable[[int, RpcMessage], None],
+        starts: int,
+        handle_other: Callable[[int, Argv, Answered], None],
     ) -> None:
-        """`starts` is this node's start count, which makes call ids unique across restarts."""
-        self.run: Callable[[int, Argv, Answered], None] = lambda *_: None
-        # Take precedence over `run`
+        """`starts` is this node's start count, which makes call ids unique across restarts.
+
+        `handle_other` serves the commands that are not in `handlers`.
+        """
         self.handlers: dict[bytes, Callable[[int, Argv, Answered], None]] = {}
+        self._handle_other = handle_other
         self._node = node
         self._own_number = own_number
         self._send = send
@@ -86,7 +93,7 @@ class NodeRpc:
         )
 
     def _run(self, node: int, argv: Argv, answered: Answered) -> None:
-        self.handlers.get(argv[0], self.run)(node, argv, answered)
+        self.handlers.get(argv[0], self._handle_other)(node, argv, answered)
 
     def _answered(self, number: int, node: int, reply: Reply) -> None:
         pending = self._pending.get(number)

@@ -5,7 +5,7 @@ import logging
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from respkv.cluster.redirect import redirect
 from respkv.cluster.rpc import NODE_KINDS, RpcMessage
@@ -22,13 +22,14 @@ from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.network.peer.transport import PeerNetwork
+from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.clients.session import Session
 from respkv.node.clients.wait_aof import FSYNC
 from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
 from respkv.node.multiraft.failure_detector import FailureDetector
-from respkv.node.multiraft.node_rpc import NodeRpc
+from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
@@ -52,6 +53,22 @@ BALANCE_TICKS: Final = 5  # interval between two leadership transfers for balanc
 ANNOUNCE_TICKS: Final = 10
 
 
+class PartitionsOwner(Protocol):
+    """What `Partitions` reports to the coordinator."""
+
+    def adopt(self, replica: Replica) -> None:
+        """Prepare a replica that has been opened, before it starts."""
+
+    def parent_split(self, parent: Replica) -> None:
+        """Start the child of a replica whose state now follows another split."""
+
+    def enter_cluster_mode(self) -> None:
+        """Leave replicated mode."""
+
+    def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
+        """Serve a node RPC that has no handler of its own: a client's command for all nodes."""
+
+
 class Partitions:
     """Owns this node's replicas, ticks them, and routes peer messages to them.
 
@@ -62,14 +79,9 @@ class Partitions:
 
     network: PeerNetwork
 
-    def __init__(
-        self,
-        node: Node,
-        view: ClusterView,
-        starts: int,
-        adopt: Callable[[Replica], None],
-    ) -> None:
-        """`starts` is this node's start count. `adopt` is called with each opened replica."""
+    def __init__(self, node: Node, view: ClusterView, starts: int, owner: PartitionsOwner) -> None:
+        """`starts` is this node's start count."""
+        self.owner = owner
         self.view = view
         self.replicas: dict[int, Replica] = {}
         self.groups: dict[int, Replica] = {}
@@ -83,19 +95,21 @@ class Partitions:
         self._earlier_senders: set[int] = set()  # likewise, in the interval before
         self._elections = ElectionLog(view)
         self.calls = LeaderRpc(
-            view, self.replicas, self.send, self._handle_change_request, node.runtime, starts
+            view,
+            self.replicas,
+            self.send,
+            self._handle_change_request,
+            self.grow,
+            node.runtime,
+            starts,
         )
-        self.calls.grow = self.grow
-        self.node_calls = NodeRpc(node, view.own_number, self.send, starts)
+        self.node_calls = NodeRpc(node, view.own_number, self.send, starts, owner.handle_broadcast)
         self.node_calls.handlers[FSYNC] = node.fsync_checks.handle_request
-        node.fsync_checks.peers, node.fsync_checks.call = view.reachable_peers, self.node_calls.call
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
-        self.on_split: Callable[[Replica], None] = lambda _: None
-        self.on_sharded: Callable[[], None] = lambda: None
         self.initial_databases = 0  # if the cluster began in replicated mode
         self.split_off: dict[int, Keyspace] = {}  # children not yet given to their replicas
         self._early_votes: dict[int, Message] = {}  # requests for a child that is not open yet
@@ -108,7 +122,6 @@ class Partitions:
         self._pace = RateLimiter()
         self._node = node
         self._runtime = node.runtime
-        self._adopt = adopt
         self._ticks = 0
 
     def open(
@@ -133,19 +146,22 @@ class Partitions:
             )
         if partition in self._last_serials:
             replica.proposals.start_after(self._last_serials.pop(partition))
-        self._adopt(replica)
+        self.owner.adopt(replica)
         # A late answer to a READ of an earlier process must not match a request of this one.
         replica.raft.read_rounds.last = self._starts << 40
         replica.raft.offers_lease = config["read-consistency"] == "lease"
         self._update_semantics(replica)
         self.groups[partition] = replica
         if partition != METADATA:
-            replica.is_routed = bool(config["cluster-enabled"])
+            if config["cluster-enabled"]:
+                replica.routing.begin_routing()
             self.grow(max(partition + 1, replica.keyspace.split.partitions))
             self.replicas[partition] = replica
             self._node.tracking.update_watching()
         self.pairs.add(partition, replica.raft)
-        self.snapshot_managers[partition] = SnapshotManager(replica)
+        self.snapshot_managers[partition] = SnapshotManager(
+            replica, NodeCheckpointHooks(self._node)
+        )
         self.snapshot_managers[partition].rate_limiter = self._pace
 
     def adopt_standalone(self, replica: Replica, manager: SnapshotManager) -> None:
@@ -192,7 +208,7 @@ class Partitions:
     def start_router(self) -> ClusterRouter:
         """Serve in cluster mode from now on."""
         for replica in self.replicas.values():
-            replica.is_routed = True
+            replica.routing.begin_routing()
         self._node.environment.layout = self.view.layout
         self.router = ClusterRouter(
             self.view, self.replicas, self.calls, self._users, self._libraries,
@@ -232,7 +248,7 @@ class Partitions:
         """Handle a local replica whose state now follows another split."""
         replica = self.replicas[partition]
         self.grow(replica.keyspace.split.partitions)
-        self.on_split(replica)
+        self.owner.parent_split(replica)
         self._node.call_soon(self.retry_held)
 
     def deliver_early_vote(self, child: int) -> None:
@@ -610,7 +626,7 @@ class PartitionPeers(Peers):
 
     def sharded(self) -> None:
         """Switch the node to cluster mode."""
-        self._partitions.on_sharded()
+        self._partitions.owner.enter_cluster_mode()
 
     def slots_changed(self) -> None:
         """Route by the replica's new slots from now on."""
@@ -632,7 +648,7 @@ class PartitionPeers(Peers):
         if slot < 0:
             slot = view.partition_of_slot.index(self._partition)
         replica = self._partitions.replicas.get(self._partition)
-        has_split = replica is not None and replica.is_rerouting
+        has_split = replica is not None and replica.routing.is_rerouting
         if leader_id == view.own_number and not has_split:
             return TryAgain().text
         return router.redirection(client.connection, slot, to_itself=has_split).text

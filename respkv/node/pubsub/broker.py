@@ -72,24 +72,55 @@ class Publisher(Protocol):
         ...
 
 
+class Relay(Protocol):
+    """Carries a node's messages and subscriptions to its peers."""
+
+    @property
+    def orders_messages(self) -> bool:
+        """Whether `relay` also delivers on this node, in the same order as on all others."""
+
+    def relay(
+        self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
+    ) -> None:
+        """Send a message to the peers. A shard channel's is relayed only if `orders_messages`."""
+
+    def subscription_changed(self, kind: Kind, name: bytes) -> None:
+        """Note that the number of local subscribers of a channel or pattern has changed."""
+
+
+class LocalOnly:
+    """The `Relay` of a node without peers."""
+
+    orders_messages = False
+
+    def relay(
+        self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
+    ) -> None:
+        """Do nothing."""
+
+    def subscription_changed(self, kind: Kind, name: bytes) -> None:
+        """Do nothing."""
+
+
 class PubSub:
     """The subscription table of one node.
 
     A command changes the table only after all earlier commands of its client have been answered.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, relay: Callable[[], Relay]) -> None:
+        """`relay` returns the relay of the node's current mode."""
         self.subscribers: dict[Kind, dict[bytes, dict[Subscriber, None]]] = {
             kind: {} for kind in KINDS
         }
         self._patterns = PatternIndex()
-        # Cluster mode: forwards each published message to the peers.
-        self.to_other_nodes: Callable[[bytes, bytes], None] | None = None
-        # Replicated mode only: delivers messages on all nodes in one order, counts the peers'
-        # subscribers, and reports local subscription changes to the peers.
-        self.in_order: Callable[[bytes, bytes, bool, Publisher | None], None] | None = None
-        self.remote_subscribers = RemoteSubscribers()
-        self.changed: Callable[[Kind, bytes], None] = lambda *_: None
+        self.remote_subscribers = RemoteSubscribers()  # empty except in replicated mode
+        self._relay = relay
+
+    @property
+    def is_ordered(self) -> bool:
+        """Whether all nodes deliver the messages in one order, as in replicated mode."""
+        return self._relay().orders_messages
 
     def subscribe(self, client: Subscriber, kind: Kind, name: bytes) -> Push:
         """Subscribe, and return the confirmation.
@@ -106,7 +137,7 @@ class PubSub:
                 subscribers = self.subscribers[kind][name] = {}
             subscribers[client] = None
             own.names[kind][name] = None
-            self.changed(kind, name)
+            self._relay().subscription_changed(kind, name)
         if client.subscriptions is None:
             client.set_subscriptions(own)
         return Push([kind.subscribed, name, own.count(kind)])
@@ -141,11 +172,10 @@ class PubSub:
 
         In cluster mode, only the deliveries on this node are counted.
         """
-        if self.in_order is not None:
-            self.in_order(channel, message, False, publisher)
+        relay = self._relay()
+        relay.relay(channel, message, False, publisher)
+        if relay.orders_messages:
             return self.receivers(channel, False)
-        if self.to_other_nodes is not None:
-            self.to_other_nodes(channel, message)
         return self.deliver(channel, message)
 
     def receivers(self, channel: bytes, to_shard: bool) -> int:
@@ -172,9 +202,9 @@ class PubSub:
         self, channel: bytes, message: bytes, publisher: Publisher | None = None
     ) -> int:
         """Publish a message to a shard channel, and return the number of its subscribers."""
-        if self.in_order is None:
+        if not self.is_ordered:
             return self.deliver_to_shard(channel, message)
-        self.in_order(channel, message, True, publisher)
+        self._relay().relay(channel, message, True, publisher)
         return self.receivers(channel, True)
 
     def deliver_to_shard(self, channel: bytes, message: bytes) -> int:
@@ -209,7 +239,7 @@ class PubSub:
                 del self.subscribers[kind][name]
                 if kind is PATTERN:
                     self._patterns.remove(name)
-            self.changed(kind, name)
+            self._relay().subscription_changed(kind, name)
             if not any(own.names.values()):
                 client.set_subscriptions(None)
         return Push([kind.unsubscribed, name, own.count(kind)])

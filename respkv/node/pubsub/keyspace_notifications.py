@@ -28,7 +28,7 @@ class Notifications:
             return
         pubsub = self._pubsub
         # Every replica sees a change, but only one node sees the miss of a read.
-        is_local = pubsub.in_order is None or event != b"keymiss"
+        is_local = event != b"keymiss" or not pubsub.is_ordered
         send = pubsub.deliver if is_local else pubsub.publish
         if "K" in self._letters:
             send(b"__keyspace@%d__:%b" % (db, key), event)

@@ -134,23 +134,18 @@ class Broadcaster:
         self._partitions = partitions
         self._calls = calls
         self._call = calls.call
-        calls.run = self._handle_rpc
         self._missing_script = b""  # the SHA-1 of a script that no node has
         self._ticks = 0
         self._reachable: set[int] = set()
         self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
-        self._gossip = SubscriberGossip(
+        self.gossip = SubscriberGossip(
             node.pubsub, self._view.reachable_peers, node.call_soon, self._send_subscribers, starts
         )
         self.sequencer = MessageSequencer(node, self._view, partitions.replicas[0], publish, starts)
-        node.pubsub.in_order = self.sequencer.publish
 
     def stop(self) -> None:
         """Leave commands and new messages to cluster mode."""
-        pubsub = self._node.pubsub
-        self._calls.run = lambda *_: None
-        pubsub.changed = lambda *_: None
-        pubsub.in_order, pubsub.remote_subscribers = None, RemoteSubscribers()
+        self._node.pubsub.remote_subscribers = RemoteSubscribers()
         self.sequencer.send_unordered()
         self._partitions.release_held()
 
@@ -247,14 +242,14 @@ class Broadcaster:
             client.resume()
             self._missing_script = b""
 
-        self._node.command_stats.call(command.display_name, -1)  # it is counted again when it runs
+        self._node.command_stats.retract(command.display_name)
         client.wait_with([sent])
         self._call(self._view.reachable_peers(), [GET_SCRIPT, name, WITH_PIN], fetched)
         return True
 
     # --- RPC handlers ------------------------------------------------------------------------
 
-    def _handle_rpc(self, node: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+    def handle_rpc(self, node: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
         """Handle an RPC from a node, which may be this one."""
         name = argv[0]
         if name == GET_SCRIPT:
@@ -262,9 +257,9 @@ class Broadcaster:
             is_pinned = source is not None and self._node.scripts.is_pinned(source)
             answered([source] if is_pinned and argv[2:] == [WITH_PIN] else source)
         elif name == SUBSCRIBERS:
-            self._gossip.receive(node, int(argv[1]), argv[2] == b"1", argv[3:])
+            self.gossip.receive(node, int(argv[1]), argv[2] == b"1", argv[3:])
         elif name == SUBSCRIBERS_WANTED:
-            self._gossip.send_all(node)
+            self.gossip.send_all(node)
         elif name == PAUSED_NODES:
             self._partitions.hold_all_but({int(word) for word in argv[1:]})
             confirm_as_leader(self._node, lambda has_led: answered(int(has_led)))
@@ -303,7 +298,7 @@ class Broadcaster:
         self.sequencer.tick()
         reachable = set(self._view.reachable_peers())
         for node in self._reachable - reachable:
-            self._gossip.forget(node)
+            self.gossip.forget(node)
         for node in reachable if self._ticks % STATE_TICKS == 0 else reachable - self._reachable:
             self._send_state(node)
         self._reachable = reachable
@@ -314,14 +309,14 @@ class Broadcaster:
 
     def _send_state(self, node: int) -> None:
         left_ms, everything = self._node.pause.remaining()
-        numbers = self._gossip.last_sent(node), self._pause_changed_ms, left_ms, everything
+        numbers = self.gossip.last_sent(node), self._pause_changed_ms, left_ms, everything
         self._calls.notify(node, [STATE, *[b"%d" % each for each in numbers]])
 
     def _handle_state(
         self, node: int, sequence: int, changed_ms: int, left_ms: int, everything: int
     ) -> None:
         """Catch up on subscriber counts and pause changes missed while unreachable or down."""
-        if not self._gossip.has_all(node, sequence):
+        if not self.gossip.has_all(node, sequence):
             self._calls.notify(node, [SUBSCRIBERS_WANTED])
         if changed_ms > self._pause_changed_ms:
             self._pause_changed_ms = changed_ms

@@ -52,7 +52,7 @@ class MessageSequencer:
         self._raft = replica.raft
         self._send = send
         self._inbox = MessageInbox(node.pubsub, replica)
-        self._number = starts << 40  # above every number of earlier runs
+        self._number = starts << 40  # above every number of earlier processes
         self._pending: deque[tuple[PubSubMessage, Publisher | None]] = deque()
         self._pending_bytes = 0
         self._pending_bytes_max: int = node.config["cluster-peer-queue-bytes"]

@@ -35,11 +35,10 @@ class SubscriberGossip:
         self._nodes = nodes
         self._call_soon = call_soon
         self._transmit = send
-        self._first = starts << 32  # above every sequence number of earlier runs
+        self._first = starts << 32  # above every sequence number of earlier processes
         self._sent: dict[int, int] = {}  # by node: the last sequence number sent
         self._received: dict[int, int] = {}  # by node: the last sequence number received
         self._changed: dict[tuple[Kind, bytes], None] = {}
-        pubsub.changed = self._note_change
 
     def last_sent(self, node: int) -> int:
         """Return the sequence number of the last message sent to a node."""
@@ -74,7 +73,7 @@ class SubscriberGossip:
             self._send(node, is_reset, fields)
             is_reset = False
 
-    def _note_change(self, kind: Kind, name: bytes) -> None:
+    def note_change(self, kind: Kind, name: bytes) -> None:
         if not self._changed:
             self._call_soon(self._send_changes)
         self._changed[kind, name] = None

@@ -12,7 +12,7 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import DeferredReply, execute
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.runtime import Runtime
-from respkv.scripts.preemption import Run
+from respkv.scripts.preemption import Task
 from respkv.steps import Steps
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
@@ -40,7 +40,7 @@ class KeylessScripts:
         self._answer = answer
         self._libraries = libraries
         self._users = users
-        self.running: list[Run[Reply]] = []
+        self.running: list[Task[Reply]] = []
 
     def keyspace(self) -> Keyspace:
         """Return a temporary empty keyspace for a command without keys."""
@@ -67,20 +67,22 @@ class KeylessScripts:
         keyspace = self.keyspace()
         keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
         began_ms = [runtime.monotonic_ms()]
-        run = Run(lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0]))
-        if run.resume():
-            self._answer(client, _reply_of(run))
+        task = Task(
+            lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0])
+        )
+        if task.resume():
+            self._answer(client, _reply_of(task))
             return True
-        self.running.append(run)
+        self.running.append(task)
         client.wait_with(following)
 
         def run_to_completion() -> Steps[None]:
             while True:
                 yield 0
                 began_ms[0] = runtime.monotonic_ms()
-                if run.resume():
-                    self.running.remove(run)
-                    self._answer(client, _reply_of(run))
+                if task.resume():
+                    self.running.remove(task)
+                    self._answer(client, _reply_of(task))
                     self._loop.call_soon(client.resume)
                     return
 
@@ -88,6 +90,6 @@ class KeylessScripts:
         return False
 
 
-def _reply_of(run: Run[Reply]) -> Reply:
-    reply = run.result
+def _reply_of(task: Task[Reply]) -> Reply:
+    reply = task.result
     return reply.finish() if isinstance(reply, DeferredReply) else reply

@@ -60,17 +60,21 @@ class LeaderRpc:
         replicas: dict[int, Replica],
         send: Callable[[int, RpcMessage], None],
         handle_change: Callable[[Argv, bool, Client], None],
+        grow: Callable[[int], None],
         clock: Clock,
         starts: int,
     ) -> None:
-        """`handle_change` serves the cluster-wide changes that peers request with `change`."""
-        self.grow: Callable[[int], None] = lambda _: None  # learns of a number of partitions
+        """`handle_change` serves the cluster-wide changes that peers request with `change`.
+
+        `grow` learns of a number of partitions.
+        """
+        self._grow = grow
         self._view = view
         self._replicas = replicas
         self._send = send
         self._handle_change = handle_change
         self._clock = clock
-        self._number = starts << 32  # above every request number of earlier runs
+        self._number = starts << 32  # above every request number of earlier processes
         self._unanswered: dict[int, PendingCall] = {}
         self._behind: list[PendingCall] = []
         # By sender and partition: the last write's number.
@@ -195,7 +199,7 @@ class LeaderRpc:
             pending.client.close_unknown()
         elif call.payload.startswith(b"*"):
             count, *page = parse_batch(call.payload)[0][0][0]
-            self.grow(int(count))
+            self._grow(int(count))
             if pending.on_split is not None:
                 pending.on_split(int(count))
             pending.client.reply([page[0], page[1:]] if page else OK)

@@ -465,7 +465,7 @@ class ClusterRouter:
 
     def _uncount(self, connection: Session, calls: int) -> None:
         """Retract calls of the current command, which the dispatcher counts before it submits."""
-        self._stats.call(connection.last_command, -calls)
+        self._stats.retract(connection.last_command, calls)
 
     def _reject(self, connection: Session, error: CommandError) -> None:
         """Refuse one call. As in Redis, it counts as rejected, and not as a call."""

@@ -40,14 +40,15 @@ COALESCE_SECONDS: Final = 0.01  # ready replies stop waiting for the client's ne
 class NodeRuntime(Runtime):
     """Implements `Runtime` on an asyncio event loop."""
 
+    # Set by the constructor of `Node`, like `notifier`.
+    send_messages: Callable[[], None]  # flushes the messages to peers
+    on_end_of_turn: Callable[[], None]
+
     def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
         self.rng = SeededRng(int.from_bytes(os.urandom(8), "little"))
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
         self.current_client: Client | None = None  # the client whose input is being dispatched
-        self.on_end_of_turn: Callable[[], None] | None = None
-        self.send_messages: Callable[[], None] = lambda: None  # flushes the messages to peers
-        self.check_memory: Callable[[], None] | None = None  # set while maxmemory is set
         self.before_replies: Callable[[], None] | None = None  # one-shot hook for this turn
         self._loop = loop
         self._call_soon = loop.call_soon
@@ -288,10 +289,7 @@ class NodeRuntime(Runtime):
         self._in_turn = self.has_readers = False
         self.send_messages()
         self._send_replies()
-        if self.on_end_of_turn is not None:
-            self.on_end_of_turn()
-        if self.check_memory is not None:
-            self.check_memory()
+        self.on_end_of_turn()
         if self.seals and not self._seal_requested and not self.wal.sealed:
             self._seal_requested = True
             self._loop.call_later(SEAL_SECONDS, self._seal)

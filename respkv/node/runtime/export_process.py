@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Coroutine
 
 from respkv.log.snapshot import SnapshotName
-from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.own_modules import run_module
 from respkv.replica.snapshots.export import DAMAGED, DAMAGED_STATUS
 from respkv.storage.volume import Volume
@@ -18,13 +18,13 @@ logger = logging.getLogger("respkv")
 
 
 class ExportProcesses:
-    """Implements `NodeStorage.export_in_child`."""
+    """Implements `CheckpointHooks.export_in_child`."""
 
     def __init__(
         self,
         volume: Volume,
         spawn: Callable[[Coroutine[object, object, None]], None],
-        statistics: SnapshotScheduler,
+        statistics: CheckpointScheduler,
     ) -> None:
         self._volume = volume
         self._spawn = spawn

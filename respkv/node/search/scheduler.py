@@ -11,6 +11,7 @@ from respkv.acl.user import User
 from respkv.commands.generic.once import checksum_of
 from respkv.commands.table import WRITE, Argv, Command, resolve
 from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
@@ -46,13 +47,15 @@ class SearchScheduler:
         self._waiting: dict[tuple[Command, bytes], tuple[list[Session], int]] = {}
         self._released: Session | None = None  # whose next command is not held again
         self._is_overdue = False  # nor retried
-        node.environment.indexer_of = self.indexing.indexer_of
 
     def tick(self) -> None:
         if self.indexing.indexer or not (self._node.in_cluster_mode or self._node.loading):
             self.indexing.start()
         if self._waiting or self._node.throttles_indexed:  # also if the last index has gone
             self._stepped()
+
+    def indexer_of(self, keyspace: Keyspace) -> object:
+        return self.indexing.indexer_of(keyspace)
 
     def pending_keys(self) -> int:
         indexer = self.indexing.indexer and self.indexing.update()
@@ -116,7 +119,7 @@ class SearchScheduler:
         return None if node.in_cluster_mode else index_denial(node.replica.keyspace, user, argv)
 
     def _defer(self, client: Session, command: Command, sent: Argv) -> None:
-        self._node.command_stats.call(command.display_name, -1)  # it is dispatched again
+        self._node.command_stats.retract(command.display_name)
         client.wait_with([sent])
 
     def _wait(self, client: Session, command: Command, name: bytes) -> None:

@@ -13,6 +13,7 @@ from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.checkpointer import Reason
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import freeing
 from respkv.steps import finish
@@ -39,10 +40,6 @@ class Children:
         self._starting = partitions.split_off
         self._file_sets: dict[int, FileSet] = {}  # of upper halves, by child
         self._deletion = Job(node.runtime)
-        node.environment.child_backing = self._backing
-        node.runtime.storage.is_log_needed = self._is_log_needed
-        node.runtime.storage.has_dependent_child = self._has_dependent_child
-        partitions.on_split = self._parent_split
 
     def tick(self, reports: dict[int, dict[str, Any]]) -> None:
         """Save new children, and have the leader's snapshot replace a state that is lost."""
@@ -51,10 +48,10 @@ class Children:
                 self._start_without_state(*reported)
         for child in self._unsaved():
             checkpointer = self._partitions.snapshot_managers[child.partition].checkpointer
-            if not child.lost_state:
+            if not child.state.is_lost:
                 if checkpointer.is_due(is_log_long=True):
                     checkpointer.save(lambda _: None, is_urgent=True)
-            elif not (child.is_diverged or self._will_inherit(child.partition)):
+            elif not (child.state.needs_snapshot or self._will_inherit(child.partition)):
                 child.mark_diverged()
             elif (parent := self._source_of(child)) is not None:  # its leader may lack the entries
                 parent.raft.learn_committed(*child.raft.configuration_at(INHERITED_INDEX).origin)
@@ -81,13 +78,14 @@ class Children:
             if each.is_child and each.applied_index and each.snapshot_index <= INHERITED_INDEX
         ]
 
-    def _is_log_needed(self, partition: int) -> bool:
+    def is_log_needed(self, partition: int) -> bool:
+        """Return whether a child could still need this partition's log to get its first state."""
         unsaved = [*self._starting, *[child.partition for child in self._unsaved()]]
         unsaved += range(self._topology().partitions, self._view.partitions)
         return partition in map(self._view.layout.parent_of, unsaved)
 
-    def _has_dependent_child(self, partition: int) -> bool:
-        """A child may hold committed entries that the other reachable voters lack."""
+    def has_dependent_child(self, partition: int) -> bool:
+        """Return whether a local child does, and may hold committed entries that others lack."""
         with_entries = [each for each in self._unsaved() if each.raft.last_index > INHERITED_INDEX]
         sources = [self._source_of(each) for each in with_entries]
         return partition in [each.partition for each in sources if each is not None]
@@ -96,7 +94,12 @@ class Children:
         """Return the parent, if it can replay the split from its own log without a leader."""
         parent = self._partitions.replicas.get(self._view.layout.parent_of(child.partition))
         origin = child.raft.configuration_at(INHERITED_INDEX).origin
-        if parent is None or not origin or child.is_diverged or parent.is_diverged:
+        if (
+            parent is None
+            or not origin
+            or child.state.needs_snapshot
+            or parent.state.needs_snapshot
+        ):
             return None
         raft, (term, index) = parent.raft, origin
         awaits_void = any([by > max(index, raft.commit_index) for by in raft.voids.values()])
@@ -130,19 +133,21 @@ class Children:
             placement = self._topology().placements.get(number)
             return placement is None or placement.holds(self._view.own_number)
         is_inherited = self._partitions.snapshot_managers[number].saved.is_inherited
-        return not child.applied_index or (child.lost_state and is_inherited)
+        return not child.applied_index or (child.state.is_lost and is_inherited)
 
-    def _backing(self, number: int) -> Backing | None:
+    def backing(self, number: int) -> Backing | None:
+        """Return where a split builds the child with this number; None if it is not needed here."""
         if not self._needs_state(number):
             return None
         storage, child = self._node.runtime.storage, self._partitions.replicas.get(number)
         self._file_sets[number] = storage.reserve(number) if child is None else child.store.file_set
         return Backing(self._file_sets[number], storage.budget)
 
-    def _parent_split(self, parent: Replica) -> None:
+    def parent_split(self, parent: Replica) -> None:
+        """Start the child that a replica has just split off, if it belongs on this node."""
         keyspace, parent.keyspace.split_off = parent.keyspace.split_off, None
         checkpointer = self._partitions.snapshot_managers[parent.partition].checkpointer
-        checkpointer.frees_space = True
+        checkpointer.request(Reason.SPACE)
         if keyspace is None:
             if parent.keyspace.split.partitions - 1 not in self._partitions.replicas:
                 self._node.tracking.invalidate_all()  # this node will not see the child's changes

@@ -61,7 +61,7 @@ class SplitLeader:
         return {"no_room": self._without_room} if self._without_room else {}
 
     def _needed_bytes(self, replica: Replica) -> int:
-        if replica.keyspace.split.halves is not None or replica.lost_state:
+        if replica.keyspace.split.halves is not None or replica.state.is_lost:
             return 0
         manager = self._partitions.snapshot_managers[replica.partition]
         keyspace = replica.keyspace  # cached values may have no records yet
@@ -111,7 +111,7 @@ class SplitLeader:
         if replica is None or not replica.serving or self._serial > replica.proposals.done_serial:
             return
         halves = replica.keyspace.split.halves
-        if replica.is_script_running() or replica.lost_state:
+        if replica.is_script_running() or replica.state.is_lost:
             return
         if halves is None or halves.keys_left() or not self._may_finish(replica, halves):
             if replica.is_draining:

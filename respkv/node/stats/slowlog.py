@@ -141,15 +141,15 @@ class SlowCommandRecorder:
         self._config = config
         self._now_ms = now_ms
         self._stats = stats
-        stats.on_slow_call = self._record_slow
 
     def config_changed(self) -> None:
         """Apply the thresholds of the slow log and the latency monitor."""
         config = self._config
         slower, longer = config["slowlog-log-slower-than"], config["latency-monitor-threshold"]
-        self._stats.slow_seconds = min(
+        seconds = min(
             slower / 1e6 if slower >= 0 else SLOW_NEVER, longer / 1e3 if longer else SLOW_NEVER
         )
+        self._stats.report_slow_calls(seconds, self._record_slow)
         self._stats.counts_durations = config["latency-tracking"]
         measures_replies = config["commandlog-reply-larger-than"] >= 0
         self._stats.on_replies = self._record_replies if measures_replies else None

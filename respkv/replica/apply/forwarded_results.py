@@ -19,7 +19,7 @@ from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
 from respkv.replica.apply.effects_log import encode_watched, read_watched
-from respkv.replica.apply.speculative_run import Outcome
+from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import TICKET_COMMAND, DeferredReply, Transaction
 from respkv.replica.batch import LOCAL, Batch, Handler, Item, select_in_transaction
 from respkv.replica.principal import NODE, read_principal

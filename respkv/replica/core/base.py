@@ -5,13 +5,14 @@ argument, and never store it. The server freezes its heap and runs no full garba
 reference cycle would keep the keyspace of a deleted replica in memory for ever.
 """
 
+from typing import NamedTuple
+
 from respkv.commands.table import Command, lookup
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import Refusals
-from respkv.replica.apply.speculative_run import SpeculativeRun
 from respkv.replica.batch import (
     AWAITED_READ,
     COMPOSED,
@@ -23,9 +24,11 @@ from respkv.replica.batch import (
     is_script,
 )
 from respkv.replica.client import Client
+from respkv.replica.core.keyspace_state import COMMITTED, KeyspaceState
 from respkv.replica.core.log_clock import LogClock
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
+from respkv.replica.core.routing import FORWARDING, REROUTING, Routing
 from respkv.replica.log_writer import LogClient, LogWriter
 from respkv.replica.runtime import Peers, Runtime
 from respkv.semantics import PRINCIPAL_SEMANTICS
@@ -33,23 +36,29 @@ from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
 
+class ReplicaParts(NamedTuple):
+    """What a replica is constructed from."""
+
+    partition: int
+    raft: Raft
+    keyspace: Keyspace
+    applied: tuple[int, int]  # the index and the term of the keyspace's last entry
+    log_writer: LogWriter
+    runtime: Runtime
+    peers: Peers
+
+
 class ReplicaBase(LogClient):
     """The state and the operations that the read path, the write path and the components share."""
 
-    def __init__(
-        self,
-        partition: int,
-        raft: Raft,
-        keyspace: Keyspace,
-        applied: tuple[int, int],
-        log_writer: LogWriter,
-        runtime: Runtime,
-        peers: Peers,
-    ) -> None:
+    def __init__(self, parts: ReplicaParts) -> None:
+        partition, raft, keyspace, applied, log_writer, runtime, peers = parts
         super().__init__(partition)
         self.peers = peers
         self.raft = raft
         self.keyspace = keyspace
+        self.state = KeyspaceState(raft)
+        self.routing = Routing()
         self.applied_index, self.applied_term = applied
         self.refusals = Refusals()
         self.proposals = ProposalQueue()
@@ -58,16 +67,8 @@ class ReplicaBase(LogClient):
         self.log_writer = log_writer
         self.is_sole_voter = raft.is_alone
         self.leading_term = 0  # the term in which this replica leads; 0 if it does not
-        self.forwards_writes = False  # replicated mode: a follower forwards writes to the leader
-        self.redirects = True  # clients are redirected to the leader
-        # Cluster mode: commands are routed here by their slots, and a split takes half of those.
-        self.is_routed = False
         self.is_child = False  # of a split
         self.draining_term = 0  # while it leads in this term, the router holds new commands
-        self.is_rerouting = False  # the waiting commands were routed before a split: refuse them
-        # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
-        self.speculative_run: SpeculativeRun | None = None
-        self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
         self.read_queue = ReadIndexQueue()
         self.watches_changes = False  # this node has a consumer of `LocalState.changed`
         self._evict_serial = 0
@@ -84,6 +85,12 @@ class ReplicaBase(LogClient):
     def leads(self) -> bool:
         """Whether this replica leads its partition; it may not be `serving` yet."""
         return self.leading_term != 0
+
+    @property
+    def redirects(self) -> bool:
+        """Whether clients are redirected, because this replica may not take their commands."""
+        role = self.routing.value
+        return role == REROUTING or (self.leading_term == 0 and role != FORWARDING)
 
     @property
     def is_draining(self) -> bool:
@@ -103,7 +110,7 @@ class ReplicaBase(LogClient):
     @property
     def is_ahead(self) -> bool:
         """Whether the keyspace holds uncommitted changes, which no client may see."""
-        return self.speculative_run is not None or self.lost_state
+        return self.state.value != COMMITTED
 
     @property
     def follows(self) -> bool:
@@ -122,7 +129,8 @@ class ReplicaBase(LogClient):
 
     def is_script_running(self) -> bool:
         """Return whether a long script is in mid-run, paused so that other clients are served."""
-        return self.speculative_run is not None and not self.speculative_run.is_logged
+        speculation = self.state.speculation
+        return speculation is not None and not speculation.is_logged
 
     def followers_holding(self, index: int) -> int:
         """Return how many followers are known to have persisted the log up to an applied `index`.
@@ -169,8 +177,10 @@ class ReplicaBase(LogClient):
     def watch_changes(self, is_wanted: bool) -> None:
         """Start or stop recording changed keys; a running batch may need them for its follower."""
         self.watches_changes = is_wanted
-        run = self.speculative_run
-        if not (is_wanted or (run is not None and not run.is_logged and run.batch.reports_changes)):
+        speculation = self.state.speculation
+        if speculation is not None and not speculation.is_logged:
+            is_wanted = is_wanted or speculation.batch.reports_changes
+        if not is_wanted:
             self.keyspace.local.changed = None
         elif self.keyspace.local.changed is None:
             self.keyspace.local.changed = []

@@ -70,7 +70,7 @@ class BlockedClients:
             self._calls.pop(self._closed_calls.pop(), None)
         if replica.raft.leader_id:
             self.log_saved_unblocks(replica)
-        if replica.forwards_writes:
+        if replica.routing.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
         if replica.leading_term and replica.keyspace.blocked.claiming:
             with suppress(RecordDamaged):  # the read has begun the repair
@@ -178,8 +178,8 @@ class BlockedClients:
         self, replica: ReplicaBase, batch: Batch, client: Client, call: SubmittedCall
     ) -> None:
         reply = unblock_reply(call.cancelled_for)
-        run = replica.speculative_run
-        is_running = run is not None and run.batch is batch
+        speculation = replica.state.speculation
+        is_running = speculation is not None and speculation.batch is batch
         if not is_running and batch.withdraw(client, call, reply):
             self.finish_reblocking(client, reply)
 
@@ -232,7 +232,7 @@ class BlockedClients:
                     self._reblock(replica, call, left_ms)
                     continue
                 reply = unblock_reply(call.reason or b"TIMEOUT")
-            elif replica.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
+            elif replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
                 leader = replica.raft.leader_id
                 reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
             self._finish_call(call, reply)

@@ -9,7 +9,7 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
-from respkv.replica.apply.speculative_run import Outcome, SpeculativeRun
+from respkv.replica.apply.speculation import Outcome, Speculation
 from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
@@ -42,10 +42,10 @@ SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a s
 class Executor:
     """Runs the items of batches, and delivers their replies.
 
-    A batch with scripts runs speculatively on the leader, as `replica.speculative_run`. There is at
-    most one such run, and it starts only on a keyspace that has applied the whole log. Until its
-    effects are proposed, Raft is held, so that they get exactly the index they ran as. Replies and
-    Pub/Sub messages are withheld until that entry is committed.
+    A batch with scripts runs speculatively on the leader, as a `Speculation`. There is at most one
+    at a time, and it starts only on a keyspace that has applied the whole log. Until its effects
+    are proposed, Raft is held, so that they get exactly the index they ran as. Replies and Pub/Sub
+    messages are withheld until that entry is committed.
     """
 
     def __init__(self, runtime: Runtime, blocked: BlockedClients) -> None:
@@ -54,8 +54,8 @@ class Executor:
         self.items_begun = 0  # by `run_items`
         self._runtime = runtime
         self._blocked = blocked
-        self._running_since_ms = 0  # when the current script of the speculative run began
-        self._resumed_ms = 0  # when the run was last resumed
+        self._running_since_ms = 0  # when the current script of the speculation began
+        self._resumed_ms = 0  # when the speculation was last resumed
 
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Run items as part of the entry being applied, and answer their clients."""
@@ -78,11 +78,11 @@ class Executor:
             replies: list[Reply] = []
             ends = keyspace.node.command_stats.ends_of(handler, argvs)
             began = keyspace.node.command_stats.clock()
-            run = checked(handler, principal, keyspace)
+            call = checked(handler, principal, keyspace)
             for argv in argvs:
                 keyspace.trim_cache()
                 try:
-                    replies.append(run(keyspace, argv))
+                    replies.append(call(keyspace, argv))
                 except Exception as error:
                     replies.append(error_reply(error, argv))
                     keyspace.node.command_stats.fail(handler, argv)
@@ -110,7 +110,7 @@ class Executor:
         keyspace.context.applying = False
         keyspace.context.publish = None
 
-    def begin_run(self, replica: ReplicaBase, batch: Batch) -> bool:
+    def speculate(self, replica: ReplicaBase, batch: Batch) -> bool:
         """Run a batch speculatively as the next entry; return whether all of it is proposed."""
         raft = replica.raft
         self._running_since_ms = self._runtime.monotonic_ms()
@@ -123,7 +123,7 @@ class Executor:
             self.settings_before_run = replica.keyspace.settings.copy()
         raft.is_held = True
         batch.state = RUNNING
-        run = replica.speculative_run = SpeculativeRun(
+        speculation = Speculation(
             batch,
             replica.keyspace,
             raft.term,
@@ -132,47 +132,49 @@ class Executor:
             replica.refusals.growth,
             self._is_time_up,
         )
+        replica.state.begin_speculation(speculation)
         if batch.reports_changes:
             replica.watch_changes(replica.watches_changes)
-        return self._resume_run(replica, run)
+        return self._resume(replica, speculation)
 
     def _is_time_up(self) -> bool:
         return self._runtime.is_time_up(self._resumed_ms)
 
-    def _resume_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
+    def _resume(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         self._resumed_ms = self._runtime.monotonic_ms()
-        if _has_ended(run):
-            return self._log_run(replica, run)
-        self._runtime.run_steps(self._run_incrementally(replica, run))
+        if _has_ended(speculation):
+            return self._propose_effects(replica, speculation)
+        self._runtime.run_steps(self._run_incrementally(replica, speculation))
         return False
 
-    def _run_incrementally(self, replica: ReplicaBase, run: SpeculativeRun) -> Steps[None]:
+    def _run_incrementally(self, replica: ReplicaBase, speculation: Speculation) -> Steps[None]:
         """Run the rest of a batch that has a long script, a few milliseconds per step."""
         while True:
             yield 0
-            if replica.speculative_run is not run:
+            if replica.state.speculation is not speculation:
                 return
             self._resumed_ms = self._runtime.monotonic_ms()
-            scripts_begun = run.run.scripts_begun
-            if _has_ended(run):
-                self._log_run(replica, run)
+            scripts_begun = speculation.task.scripts_begun
+            if _has_ended(speculation):
+                self._propose_effects(replica, speculation)
                 replica.log_writer.touch(replica)
                 return
-            if run.run.scripts_begun != scripts_begun:  # BUSY is timed for each script
+            if speculation.task.scripts_begun != scripts_begun:  # BUSY is timed for each script
                 self._running_since_ms = self._runtime.monotonic_ms()
                 replica.refusals.refuse_all(b"")
 
-    def _log_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
-        """Propose the effects of a speculative run; return whether the whole batch has run."""
-        batch, effects = run.batch, run.effects
+    def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
+        """Propose the effects of a speculation; return whether the whole batch has run."""
+        batch, effects = speculation.batch, speculation.effects
         replica.raft.is_held = False
-        run.is_logged = True
+        speculation.is_logged = True
         if batch.reports_changes:
             replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
-        if replica.lost_state:  # to damage: the run is discarded with the keyspace
-            replica.speculative_run, batch.state = None, QUEUED
+        if replica.state.is_lost:  # to damage: the speculation is discarded with the keyspace
+            replica.state.end_speculation()
+            batch.state = QUEUED
             if batch.origin is not None:
                 answer_forward(replica, batch.origin, ENDED)
             return False
@@ -180,22 +182,24 @@ class Executor:
         origin = batch.origin
         if origin is not None:
             node, kind = origin.sender, FORWARDED
-            results = encode_results(run.outcomes, batch)
-            has_rest = len(run.outcomes) < len(batch.items)
+            results = encode_results(speculation.outcomes, batch)
+            has_rest = len(speculation.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             answer_forward(replica, origin, ENDED)
         entry = replica.raft.propose(replica.keyspace.now_ms, payload, kind, node)
-        if (entry.term, entry.index) != (run.term, run.index):
-            raise InvariantViolation(f"a batch that ran as {run.term}.{run.index} became {entry}")
+        if (entry.term, entry.index) != (speculation.term, speculation.index):
+            raise InvariantViolation(
+                f"a batch that ran as {speculation.term}.{speculation.index} became {entry}"
+            )
         batch.mark_proposed(entry.term, entry.index)
         replica.proposals.resize(batch, effects.bytes)
-        items = run.pop_rest()
+        items = speculation.pop_rest()
         if not items:
             return True
         rest = Batch(batch.serial, QUEUED)
         rest.items, rest.is_speculative = items, True
         if origin is not None:
-            rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
+            rest.origin, rest.versions = origin, batch.versions[len(speculation.outcomes) :]
             rest.reports_changes = batch.reports_changes
         replica.proposals.insert_rest(batch, rest)
         return False
@@ -218,8 +222,8 @@ class Executor:
         waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
         if replica.refusals.busy or not 0 < busy_after_ms <= waited_ms:
             return False
-        run = replica.speculative_run
-        program = None if run is None else run.run.program
+        speculation = replica.state.speculation
+        program = None if speculation is None else speculation.task.program
         replica.refusals.refuse_all(busy_error_line(program))
         self._runtime.may_be_busy = True
         return True
@@ -257,10 +261,10 @@ class Executor:
     def _refuse_as_busy(self, replica: ReplicaBase, client: Client, argvs: list[Argv]) -> None:
         replica.reply_all(client, [CommandError(replica.refusals.busy) for _ in argvs])
 
-    def deliver(self, replica: ReplicaBase, run: SpeculativeRun) -> None:
-        """Send the replies and Pub/Sub messages of a speculative run that is now committed."""
+    def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
+        """Send the replies and Pub/Sub messages of a speculation that is now committed."""
         notifier = self._runtime.notifier
-        for outcome in run.outcomes:
+        for outcome in speculation.outcomes:
             client, _, _, _, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
                 notifier.publish(channel, message, to_shard)
@@ -270,7 +274,7 @@ class Executor:
                 self.run_items(replica, [outcome.item])
                 continue
             if kind in (LOGGED, COMPOSED):
-                client.written_index = run.index
+                client.written_index = speculation.index
             replies = outcome.replies
             if replies and type(replies[0]) is DeferredReply:  # a transaction has one reply
                 replies = [replies[0].finish()]
@@ -336,9 +340,9 @@ def _mark_announced(replica: ReplicaBase, batch: Batch) -> Steps[None]:
     yield 0
 
 
-def _has_ended(run: SpeculativeRun) -> bool:
-    """Resume a run for one time slice."""
+def _has_ended(speculation: Speculation) -> bool:
+    """Resume a speculation for one time slice."""
     try:
-        return run.run.resume()
+        return speculation.task.resume()
     except RecordDamaged:
         return True

@@ -67,7 +67,7 @@ class Expirer:
         if self._seen_serial > replica.proposals.done_serial:
             return
         seen = replica.keyspace.local.seen_expired
-        may_log = replica.leads or (replica.forwards_writes and replica.follows)
+        may_log = replica.leads or (replica.routing.forwards_writes and replica.follows)
         if may_log and self._log_named(replica, seen):
             self._seen_serial = replica.proposals.current.serial
         seen.clear()

@@ -44,7 +44,7 @@ class Forwarder:
             raft.role != FOLLOWER
             or not raft.leader_id
             or replica.applied_term != raft.term
-            or replica.lost_state
+            or replica.state.is_lost
         ):
             return False
         batch.mark_sent(raft.term, self.window.next_number())

@@ -63,7 +63,7 @@ class ProposalQueue:
             self.done_serial = batch.serial
 
     def resize(self, batch: Batch, payload_bytes: int) -> None:
-        """Change the size of a sealed batch, once a speculative run has produced its payload."""
+        """Change the size of a sealed batch, once a speculation has produced its payload."""
         self.pending_bytes += payload_bytes - batch.payload_bytes
         batch.payload_bytes = payload_bytes
 

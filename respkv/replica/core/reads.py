@@ -7,7 +7,6 @@ from typing import Final
 from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
-from respkv.consensus.raft import Raft
 from respkv.errors import (
     CommandError,
     DataDamaged,
@@ -17,15 +16,13 @@ from respkv.errors import (
     ScriptTooSlow,
     TryAgain,
 )
-from respkv.keyspace.keyspace import Keyspace, Watched
+from respkv.keyspace.keyspace import Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
 from respkv.replica.client import Client
-from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.base import ReplicaBase, ReplicaParts
 from respkv.replica.core.expiry import Expirer
-from respkv.replica.log_writer import LogWriter
 from respkv.replica.principal import Principal
-from respkv.replica.runtime import Peers, Runtime
 from respkv.semantics import PAIR_ROUNDS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply
@@ -39,20 +36,10 @@ LEASE_MS: Final = (PROMISE_TICKS - 1) * TICK_MS * 4 // 5
 class ReadPath(ReplicaBase):
     """Serves reads, each after its client's earlier commands."""
 
-    def __init__(
-        self,
-        partition: int,
-        raft: Raft,
-        keyspace: Keyspace,
-        applied: tuple[int, int],
-        log_writer: LogWriter,
-        runtime: Runtime,
-        peers: Peers,
-    ) -> None:
-        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
-        self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
+    def __init__(self, parts: ReplicaParts) -> None:
+        super().__init__(parts)
         self._time_read = False  # whether `keyspace.context.leader_ms` is set for this input
-        self._expirer = Expirer(runtime)
+        self._expirer = Expirer(parts.runtime)
         self._round_began_ms = 0
         self._renews_lease = False
         self.lease_reads = 0  # runs of commands answered under the lease, without a round
@@ -63,7 +50,7 @@ class ReadPath(ReplicaBase):
 
     def is_current(self) -> bool:
         """Return whether the keyspace is known to hold every acknowledged write, and no other."""
-        if self._reads_without_quorum:
+        if self.state.reads_without_quorum:
             return True
         return self.raft.offers_lease and self._holds_committed_state() and self._use_lease()
 
@@ -76,11 +63,11 @@ class ReadPath(ReplicaBase):
 
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         """Answer a run of a read-only command: linearizable, and after the client's writes."""
-        if self.forwards_writes and command.has_several_keys:
+        if self.routing.forwards_writes and command.has_several_keys:
             count_cross_slot(self.keyspace.node, command, argvs)
         handler = command.handler
         if (
-            not self._reads_without_quorum
+            not self.state.reads_without_quorum
             or client.barriers
             or client.batch_serial > self.proposals.done_serial
         ):
@@ -95,39 +82,51 @@ class ReadPath(ReplicaBase):
                 return
             keyspace.context.leader_ms = self.log_clock.now_ms()
             self._time_read = True
-        if keyspace.db_index != client.db:
-            keyspace.select(client.db)
+        answered = self._answer_reads(client, handler, argvs, client.db)
+        if answered < len(argvs):
+            self._submit_read(client, handler, argvs[answered:])
+
+    def _answer_reads(
+        self, client: Client, handler: Handler, argvs: list[Argv], db: int, in_lease: bool = False
+    ) -> int:
+        """Execute reads on the keyspace as it is now, and reply; return how many were answered.
+
+        The rest needs a batch: a key has expired by this clock but not by log time, which only an
+        entry can move, or a script takes so long that it must be paused.
+
+        Reads `in_lease` are answered all together or not at all. The lease is checked after them,
+        because the process may have been suspended meanwhile.
+        """
+        keyspace = self.keyspace
+        if keyspace.db_index != db:
+            keyspace.select(db)
         replies: list[Reply] = []
-        is_complete = True
-        needs_check = keyspace.has_feed or client.principal.is_conditional
-        run = checked(handler, client.principal, keyspace) if needs_check else handler
-        ends = keyspace.node.command_stats.ends_of(handler, argvs)
-        began = keyspace.node.command_stats.clock()
+        stats = keyspace.node.command_stats
+        read = checked(handler, client.principal, keyspace)
+        ends = stats.ends_of(handler, argvs)
+        began = stats.clock()
         try:
             for argv in argvs:
-                try:
-                    replies.append(run(keyspace, argv))
-                except CommandError as error:
-                    replies.append(error.with_traceback(None))
-                    keyspace.node.command_stats.fail(handler, argv)
+                replies.append(execute(read, keyspace, argv))
                 if ends is not None:
-                    ends.append(keyspace.node.command_stats.clock())
+                    ends.append(stats.clock())
+        except (LogTimeBehind, ScriptTooSlow):
+            pass
         except RecordDamaged:
-            replies += [DataDamaged() for _ in argvs[len(replies) :]]
+            if not in_lease:
+                replies += [DataDamaged() for _ in argvs[len(replies) :]]
             ends = None
-        except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
-            is_complete = False
-        if replies:
-            keyspace.node.command_stats.record(
-                handler, argvs, len(replies), began, client, ends, replies
-            )
+        answered = len(replies)
+        if in_lease and not (answered == len(argvs) and self._use_lease()):
+            return 0
+        if answered:
+            stats.record(handler, argvs, answered, began, client, ends, replies)
             self.reply_all(client, replies)
         if keyspace.local.changed:
             self.notify_changes(client)
         if keyspace.local.seen_expired:
             self._expirer.remove_seen(self)
-        if not is_complete:
-            self._submit_read(client, handler, argvs[len(replies) :])
+        return answered
 
     def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
         """Answer from the locally applied state, which may be stale; expiry follows log time."""
@@ -144,7 +143,7 @@ class ReadPath(ReplicaBase):
     def _read_stale(
         self, handler: Handler, db: int, principal: Principal, _: object, argv: Argv
     ) -> Reply:
-        if self.is_ahead or self.is_rerouting or db >= len(self.keyspace.databases):
+        if self.is_ahead or self.routing.is_rerouting or db >= len(self.keyspace.databases):
             return TryAgain()  # this state may never be committed, or may lack the key
         self.keyspace.context.applying = False
         self.keyspace.context.leader_ms = self.keyspace.now_ms
@@ -193,7 +192,9 @@ class ReadPath(ReplicaBase):
                 self.answer(client, CommandError(self.refusals.busy))
         elif self.redirects:
             self._redirect_all(client, argvs)
-        elif client.reads_followers and self.forwards_writes and self.follows and not awaited:
+        elif (
+            client.reads_followers and self.routing.forwards_writes and self.follows and not awaited
+        ):
             self.submit_stale_read(client, handler, argvs)
         elif client.barriers:
             self._await_round(client, handler, argvs, awaited)
@@ -249,43 +250,12 @@ class ReadPath(ReplicaBase):
         keyspace = self.keyspace
         keyspace.context.applying = False
         keyspace.context.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
-        if keyspace.db_index != db:
-            keyspace.select(db)
-        replies: list[Reply] = []
-        remaining: list[Argv] = []
-        ends = keyspace.node.command_stats.ends_of(handler, argvs)
-        began = keyspace.node.command_stats.clock()
-        run = checked(handler, client.principal, keyspace)
-        try:
-            for argv in argvs:
-                replies.append(execute(run, keyspace, argv))
-                if ends is not None:
-                    ends.append(keyspace.node.command_stats.clock())
-        except LogTimeBehind:
-            # A key has expired by this clock but not by log time, which only an entry can move.
-            remaining = argvs[len(replies) :]
-        except ScriptTooSlow:
-            remaining = argvs[len(replies) :]  # in a batch, the script can be paused
-        except RecordDamaged:
-            replies += [DataDamaged() for _ in argvs[len(replies) :]]
-            ends = None
-        if replies:
-            keyspace.node.command_stats.record(
-                handler, argvs, len(replies), began, client, ends, replies
-            )
-            self.reply_all(client, replies)
-        if keyspace.local.changed:
-            self.notify_changes(client)
-        if keyspace.local.seen_expired:
-            self._expirer.remove_seen(self)
-        if remaining:
-            self._read_in_batch(client, handler, remaining, db, awaited)
+        answered = self._answer_reads(client, handler, argvs, db)
+        if answered < len(argvs):
+            self._read_in_batch(client, handler, argvs[answered:], db, awaited)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[Argv]) -> bool:
-        """Serve reads under the leader lease; return False if the lease may not be valid.
-
-        The clock is read again afterwards, as the process may have been suspended meanwhile.
-        """
+        """Serve reads under the leader lease; return False if the lease may not be valid."""
         from_ms = self.raft.read_rounds.lease_from_ms
         if (
             not self._holds_committed_state()
@@ -297,24 +267,7 @@ class ReadPath(ReplicaBase):
         keyspace = self.keyspace
         keyspace.context.applying = False
         keyspace.context.leader_ms = self.log_clock.now_ms()
-        keyspace.select(client.db)
-        began = keyspace.node.command_stats.clock()
-        run = checked(handler, client.principal, keyspace)
-        try:
-            replies = [execute(run, keyspace, argv) for argv in argvs]
-        except (LogTimeBehind, ScriptTooSlow, RecordDamaged):
-            return False
-        if not self._use_lease():
-            return False
-        keyspace.node.command_stats.record(
-            handler, argvs, len(replies), began, client, None, replies
-        )
-        self.reply_all(client, replies)
-        if keyspace.local.changed:
-            self.notify_changes(client)
-        if keyspace.local.seen_expired:
-            self._expirer.remove_seen(self)
-        return True
+        return self._answer_reads(client, handler, argvs, client.db, in_lease=True) > 0
 
     def _use_lease(self) -> bool:
         """Return whether the lease is valid now, and renew it if half of it has passed."""
@@ -346,7 +299,7 @@ class ReadPath(ReplicaBase):
         self._renews_lease = False
         raft = self.raft
         try:
-            if self.forwards_writes and not self.leading_term:
+            if self.routing.forwards_writes and not self.leading_term:
                 number = raft.ask_read_index()
             elif raft.paired and raft.semantics >= PAIR_ROUNDS_SEMANTICS and not raft.offers_lease:
                 number = raft.read_index(is_coalesced=True)
@@ -373,7 +326,7 @@ class ReadPath(ReplicaBase):
                 if client is None:
                     continue
                 awaited = kind == AWAITED_READ
-                if client.batch_serial > self.proposals.done_serial or self.lost_state:
+                if client.batch_serial > self.proposals.done_serial or self.state.is_lost:
                     # An earlier read of this client waits for log time to move: stay behind it.
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:

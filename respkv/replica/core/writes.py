@@ -16,9 +16,7 @@ from respkv.commands.table import (
     Command,
     resolve_logged,
 )
-from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, Discarded, HugeCommand
-from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import (
     BATCH_BYTES_MAX,
     COST_MAX,
@@ -34,10 +32,9 @@ from respkv.replica.apply.effects_log import encode_watched
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
+from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.reads import ReadPath
-from respkv.replica.log_writer import LogWriter
-from respkv.replica.runtime import Peers, Runtime
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
@@ -47,17 +44,8 @@ ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is 
 class WritePath(ReadPath):
     """Admits writes and transactions into the current batch."""
 
-    def __init__(
-        self,
-        partition: int,
-        raft: Raft,
-        keyspace: Keyspace,
-        applied: tuple[int, int],
-        log_writer: LogWriter,
-        runtime: Runtime,
-        peers: Peers,
-    ) -> None:
-        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+    def __init__(self, parts: ReplicaParts) -> None:
+        super().__init__(parts)
         self._blocked = BlockedClients(self.proposals)
         self._cost_estimator = CostEstimator()
         self._backpressured: list[tuple[Client, int, int]] = []  # with size and cost
@@ -106,7 +94,7 @@ class WritePath(ReadPath):
         if len(batch.items) == 1:
             batch.since = self.keyspace.node.command_stats.clock()
             self.log_writer.touch(self)
-        if self.forwards_writes and command.has_several_keys:
+        if self.routing.forwards_writes and command.has_several_keys:
             count_cross_slot(self.keyspace.node, command, argvs)
         if may_block:
             self._blocked.record_submitted(self, client, argvs, raw, 0)

@@ -39,7 +39,7 @@ _ORIGIN: Final = struct.Struct("<QQQBI")
 
 
 class Forward:
-    """A batch forwarded to the leader of `term`; `is_speculative`: see `speculative_run.py`."""
+    """A batch forwarded to the leader of `term`; `is_speculative`: see `speculation.py`."""
 
     __slots__ = ("is_speculative", "number", "payload", "recipient", "sender", "start", "term")
 

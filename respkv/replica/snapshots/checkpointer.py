@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable
+from enum import Enum, auto
 from functools import partial
 from typing import Final
 
@@ -10,7 +11,10 @@ from respkv.keyspace.snapshots.unsaved import dirty_bytes, rewrite_files
 from respkv.log.snapshot import SnapshotName, snapshot_name
 from respkv.log.spares import is_disk_full
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.digests import Digests
+from respkv.replica.snapshots.hooks import CheckpointHooks
 from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.semantics import CHECKPOINT_SEMANTICS
 from respkv.steps import PAUSED, Work
@@ -18,64 +22,67 @@ from respkv.storage.damage import is_shortage
 
 logger = logging.getLogger("respkv")
 
-ALWAYS_DIGESTED_BYTES: Final = 1 << 20  # of data; such a digest takes milliseconds
 COMMIT_WAIT_MS: Final = 5_000  # for a speculatively executed batch
-DELETION_WAIT_MS: Final = 5_000  # for followers to take a mass deletion
 FOLLOWER_WAIT_MS: Final = 1_000  # of a checkpoint that someone waits for
-# In place of an index, a leader first announces this. All replicas then begin no routine checkpoint
-# for a while, since those are due at the same time, and a busy follower would miss the index.
-DIGEST_SOON: Final = -1
-DIGEST_NOTICE_MS: Final = 1_000
+
+
+class Reason(Enum):
+    """Why a checkpoint is due, whatever the size of the log."""
+
+    TRANSFER = auto()  # a follower waits for its snapshot, so it is urgent
+    SPACE = auto()  # it replaces files or log entries that are in the way
+    RECLAIM = auto()  # it frees retired files, unless a later flush can still be undone with them
+    REWRITE = auto()  # the last one is damaged
+    DIGEST = auto()  # the replicas are to be compared
 
 
 class Checkpointer:
     """Runs one checkpoint at a time: begin between two entries, write, wait for followers, record."""
 
-    def __init__(self, replica: Replica, saved: SavedStates) -> None:
+    def __init__(
+        self,
+        replica: Replica,
+        saved: SavedStates,
+        digests: Digests,
+        retention: LogRetention,
+        hooks: CheckpointHooks,
+    ) -> None:
         self.job = Job(replica.runtime)
-        # Reasons for a checkpoint, whatever the size of the log:
-        self.is_wanted = False  # a follower waits for it
-        self.frees_space = False
-        self.reclaim_index = -1  # at which the `Reclaimer` asked; a later flush cancels that
-        self.must_rewrite = False  # the last one is damaged
-        self._wants_digest = False
+        self.reasons: set[Reason] = set()  # for the next checkpoint; `request` adds to them
         self.rewritten_bytes = 0  # by the last one; see `KeyspaceCheckpoint.writing`
         self.dirty_bytes = 0  # in the cache, when the last one began
-        self.is_sending = False  # a snapshot, whose receiver will need the log after it
         self._replica = replica
         self._saved = saved
+        self._digests = digests
+        self._retention = retention
+        self._hooks = hooks
         self._storage = replica.runtime.storage
         self._checkpoint: KeyspaceCheckpoint | None = None  # while it is written
         self._requests: list[Callable[[bool], None]] = []  # for the next checkpoint
         self._served: list[Callable[[bool], None]] = []  # by the running one
+        self._served_reasons: set[Reason] = set()  # likewise
+        self._reclaim_index = 0  # the applied index when RECLAIM was last requested
         self._requested_ms = 0
-        self._held_until_ms = 0  # see `DIGEST_SOON`
         self._is_urgent = False
-        self._is_rewriting = False
-        self._peak_bytes = 0  # of the data, since the last mass deletion
-        self._deletion_index = self._deletion_ms = 0
-        self._leader_index = 0  # at which the leader takes a digest
 
     @property
     def keeps_snapshots(self) -> bool:
         """Whether the node may still go back to a release that reads only snapshot files."""
         return self._replica.raft.semantics < CHECKPOINT_SEMANTICS
 
-    def request_digest(self) -> None:
-        """As the leader, have the replicas compare their digests soon."""
-        replica = self._replica
-        if replica.leads and not replica.is_sole_voter and not self._wants_digest:
-            self._wants_digest = True
-            if not self._is_small():
-                self._held_until_ms = replica.runtime.monotonic_ms() + DIGEST_NOTICE_MS
-                self._storage.on_digest_begun(replica.partition, DIGEST_SOON)
+    def request(self, reason: Reason) -> None:
+        """Make a checkpoint due."""
+        self.reasons.add(reason)
+        if reason is Reason.RECLAIM:
+            self._reclaim_index = self._replica.applied_index
 
     def is_due(self, is_log_long: bool) -> bool:
         """Return whether the node should call `save`."""
-        reclaims = self.reclaim_index >= self._replica.keyspace.local.flushed_index
-        has_reason = self.is_wanted or (
-            (is_log_long or reclaims or self.frees_space or self.must_rewrite or self._wants_digest)
-            and self._replica.runtime.monotonic_ms() >= self._held_until_ms
+        if self._reclaim_index < self._replica.keyspace.local.flushed_index:
+            self.reasons.discard(Reason.RECLAIM)
+        has_reason = Reason.TRANSFER in self.reasons or (
+            (is_log_long or bool(self.reasons))
+            and not self._digests.postpone_checkpoints
             and not self.job.is_running
         )
         return has_reason and self._is_useful() and self._is_possible() and not self._awaits_split()
@@ -83,10 +90,7 @@ class Checkpointer:
     def _awaits_split(self) -> bool:
         replica = self._replica
         is_copying = replica.keyspace.split.halves is not None
-        return is_copying or self._storage.is_log_needed(replica.partition)
-
-    def _is_small(self) -> bool:
-        return self._replica.keyspace.used_bytes() <= ALWAYS_DIGESTED_BYTES
+        return is_copying or self._hooks.is_log_needed(replica.partition)
 
     def _is_useful(self) -> bool:
         """Return whether a checkpoint would shorten the log or the next start, or free files."""
@@ -96,7 +100,7 @@ class Checkpointer:
         if not saved.base.index or saved.is_inherited or saved.base.index in saved.pinned:
             return False
         return (
-            self.must_rewrite
+            Reason.REWRITE in self.reasons
             or replica.store.retired_bytes > 0
             or not saved.has_checkpoint(saved.base)
         )
@@ -107,45 +111,35 @@ class Checkpointer:
         # After a restart, a replica must know whether it has skipped the entry that a VOID names.
         has_voids = any([by > replica.applied_index for by in replica.raft.voids.values()])
         lacks_file = any([file.is_condemned for file in replica.store.records.files.values()])
-        return not (lacks_file or replica.lost_state or replica.awaits_record or has_voids)
+        return not (lacks_file or replica.state.is_lost or replica.awaits_record or has_voids)
 
     def save(self, then: Callable[[bool], None], is_urgent: bool) -> None:
         """Save all that is applied by now, and call `then` with whether that has succeeded.
 
         Unless it is urgent, `then` does not wait while followers delay the truncation of the log.
         """
-        if self.job.is_running and not (is_urgent or self.is_wanted):
+        is_urgent |= Reason.TRANSFER in self.reasons
+        if self.job.is_running and not is_urgent:
             then(True)  # it has begun one with its leader
             return
         self._requests.append(then)
         self._requested_ms = self._replica.runtime.monotonic_ms()
-        self._is_urgent |= is_urgent or self.is_wanted
-        self._begin_if_due()
+        self._is_urgent |= is_urgent
+        self.begin_if_due()
 
     def hurry(self) -> None:
         """Make a running checkpoint urgent, so that it soon replaces the last one."""
         self._is_urgent |= self.job.is_running
 
-    def follow(self, index: int) -> None:
-        """Take a digest at the same entry as the leader, unless it is too late for that."""
-        held_ms = 3 * DIGEST_NOTICE_MS if index == DIGEST_SOON else 0
-        self._held_until_ms = self._replica.runtime.monotonic_ms() + held_ms
-        self._leader_index = index
-        self._begin_if_due()
-
     def tick(self) -> None:
         """Check again what a checkpoint waits for."""
         self.job.wake()
-        if self._requests or self._leader_index:
-            self._begin_if_due()
+        if self._requests or self._digests.leader_index:
+            self.begin_if_due()
 
-    def _begin_if_due(self) -> None:
-        replica = self._replica
-        if self._saved.is_closed:
-            self._leader_index = 0
-        follows = replica.applied_index == self._leader_index > self._saved.base.index
-        if replica.applied_index >= self._leader_index:
-            self._leader_index = 0
+    def begin_if_due(self) -> None:
+        """Begin a checkpoint that was asked for, or that the leader has taken at this entry."""
+        replica, follows = self._replica, self._digests.pop_due()
         if (self._requests or follows) and not self.job.is_running:
             if self._saved.is_closed or not self._is_useful():
                 self._answer_requests(True)
@@ -159,7 +153,8 @@ class Checkpointer:
                 self._begin(follows)
             elif replica.runtime.monotonic_ms() - self._requested_ms > COMMIT_WAIT_MS:
                 self._refuse("a script's writes are not committed")
-        replica.after_entry = self._begin_if_due if self._requests or self._leader_index else None
+        is_waiting = self._requests or self._digests.leader_index
+        replica.after_entry = self.begin_if_due if is_waiting else None
 
     def _refuse(self, why: str) -> None:
         if self._requests:
@@ -180,23 +175,22 @@ class Checkpointer:
         replica, keyspace, store = self._replica, self._replica.keyspace, self._replica.store
         name = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
         state = SnapshotName(name)
-        is_cheap = self.keeps_snapshots or self._is_small()
-        takes_digest = follows or is_cheap or (self._wants_digest and replica.leads)
         self._served, self._requests = self._requests, []
-        self.is_wanted = self.frees_space = self._wants_digest = False
-        self.reclaim_index = -1
-        self._is_rewriting, self.must_rewrite = self.must_rewrite, False
-        if self._is_rewriting:
+        reasons, self.reasons = self.reasons, set()
+        self._served_reasons = reasons
+        is_cheap = self.keeps_snapshots or self._digests.are_cheap
+        takes_digest = follows or is_cheap or (Reason.DIGEST in reasons and replica.leads)
+        if Reason.REWRITE in reasons:
             rewrite_files(keyspace)
         self.dirty_bytes = dirty_bytes(keyspace)
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, is_cheap),
-            lambda: not (store.is_closed or replica.lost_state or self._saved.is_closed),
+            lambda: not (store.is_closed or replica.state.is_lost or self._saved.is_closed),
             partial(self._ended, state),
         )
-        if takes_digest and replica.leads:
-            self._storage.on_digest_begun(state.partition, state.index)
+        if takes_digest:
+            self._digests.begun(state)
 
     def _saving(
         self,
@@ -217,49 +211,38 @@ class Checkpointer:
                 raise
             why = "not enough disk space" if is_disk_full(error) else error
             logger.error("checkpoint of partition %d failed: %s", state.partition, why)
-            self.must_rewrite |= self._is_rewriting
-            self._answer_served(False)
+            self._fail()
             return
         self._close_checkpoint()
         if state.index > self._saved.base.index:
             digests: list[str] = []
             if takes_digest:
-                replaced = self._replica.keyspaces_replaced
-                self._saved.export(
-                    state, needs_file, partial(self._digested, state, replaced, digests)
-                )
+                self._digests.compute(state, needs_file, partial(self._digested, digests))
             while awaits_digest and not digests:
                 yield PAUSED
             if awaits_digest and not digests[0] and (needs_file or self._saved.is_suspect):
-                self.must_rewrite |= self._is_rewriting
-                self._answer_served(False)
+                self._fail()
                 return
             yield from self._truncating(state)
-        if self._is_rewriting:
+        if Reason.REWRITE in self._served_reasons:
             self._storage.damage_repairs += 1
             logger.info("partition %d is repaired", state.partition)
         self._answer_served(True)
 
-    def _digested(
-        self, state: SnapshotName, replaced: int, digests: list[str], digest: str
-    ) -> None:
+    def _fail(self) -> None:
+        self.reasons |= self._served_reasons & {Reason.REWRITE}
+        self._answer_served(False)
+
+    def _digested(self, digests: list[str], digest: str) -> None:
         digests.append(digest)
         self.job.wake()
-        if digest and self._replica.keyspaces_replaced == replaced:
-            logger.info(
-                "snapshot of partition %d at index %d is durable, digest %s",
-                state.partition,
-                state.index,
-                digest,
-            )
-            self._storage.on_digest(state.partition, state.index, digest)
 
     def _truncating(self, state: SnapshotName) -> Work[None]:
-        while self._is_needed_by_followers(state.index):
+        while self._awaits_followers(state.index):
             if not self._is_urgent:
                 self._answer_served(True)
             yield PAUSED
-        yield from self._storage.before_truncating(state.partition, state.index)
+        yield from self._hooks.before_truncating(state.partition, state.index)
         self.record(state, b"", self.job.wake)
         while self._saved.durable_index < state.index:
             yield PAUSED
@@ -267,41 +250,12 @@ class Checkpointer:
             "checkpoint of partition %d at index %d is durable", state.partition, state.index
         )
 
-    def _is_needed_by_followers(self, index: int) -> bool:
-        """Return whether to keep the entries up to `index`, to spare a follower a transfer."""
-        raft, storage = self._replica.raft, self._storage
-        behind = self._followers_behind(index)
-        lagging = behind.keys() - raft.silent_peers()
-        if self._is_urgent or self._is_rewriting or self.must_rewrite:
+    def _awaits_followers(self, index: int) -> bool:
+        """An urgent checkpoint, or one that replaces a damaged one, waits only briefly."""
+        if self._is_urgent or Reason.REWRITE in self.reasons | self._served_reasons:
             waited_ms = self._replica.runtime.monotonic_ms() - self._requested_ms
-            return bool(lagging) and waited_ms < FOLLOWER_WAIT_MS
-        if lagging or self.is_sending:  # loading a large value makes a follower silent
-            return storage.waits_for_lagging and not self._is_deletion_stuck()
-        # A new leader's match is 0. A follower that is known to need a transfer gains nothing.
-        may_catch_up = any([not 0 < match < raft.log.base_index for match in behind.values()])
-        return may_catch_up and storage.waits_for_silent
-
-    def watch_size(self) -> None:
-        """Notice a mass deletion. A follower with a full disk can take it only as a snapshot."""
-        replica, used = self._replica, self._replica.keyspace.used_bytes()
-        self._peak_bytes = max(self._peak_bytes, used)
-        if used + self._storage.volume.file_bytes_min < self._peak_bytes * 3 // 4:
-            self._peak_bytes, self._deletion_index = used, replica.applied_index
-            self._deletion_ms = replica.runtime.monotonic_ms()
-        self.frees_space |= not self.job.is_running and self._is_deletion_stuck()
-
-    def _is_deletion_stuck(self) -> bool:
-        raft, index = self._replica.raft, self._deletion_index
-        waited_ms = self._replica.runtime.monotonic_ms() - self._deletion_ms
-        if index <= self._saved.base.index or waited_ms < DELETION_WAIT_MS:
-            return False
-        return bool(self._followers_behind(index).keys() - raft.silent_peers())
-
-    def _followers_behind(self, index: int) -> dict[int, int]:
-        """Return the match index of each follower that lacks the entry `index`."""
-        raft = self._replica.raft
-        matches = {peer: raft.last_index - lag for peer, lag in raft.lags().items()}
-        return {peer: match for peer, match in matches.items() if match < index}
+            return self._retention.has_lagging_follower(index) and waited_ms < FOLLOWER_WAIT_MS
+        return self._retention.keeps_log(index)
 
     def record(self, state: SnapshotName, configuration: bytes, then: Callable[[], None]) -> None:
         """Let the log begin after a saved state; call `then` once that is durable."""
@@ -332,4 +286,4 @@ class Checkpointer:
             self._saved.file_set.remove_manifest(state.checkpoint)
         self._requests, self._served = self._served + self._requests, []  # if it was abandoned
         self._requested_ms = self._replica.runtime.monotonic_ms()
-        self._begin_if_due()
+        self.begin_if_due()

@@ -73,7 +73,7 @@ class ConsistencyChecker:
             known = reports.get(number, SnapshotReport())
             reports[number] = SnapshotReport(int(begun), int(index), str(digest))
             if begun != known.begun and self._replicas[at].raft.leader_id == number:
-                self._managers[at].checkpointer.follow(int(begun))
+                self._managers[at].follow_digest(int(begun))
             if index != known.index:
                 self._compare(at)
 
@@ -101,7 +101,7 @@ class ConsistencyChecker:
                 ", ".join(map(str, sorted(digest_of))),
                 newest,
             )
-            self._managers[partition].checkpointer.request_digest()
+            self._managers[partition].request_digest()
         elif digest_of.get(self._own_number, majority_digest) != majority_digest:
             logger.error(
                 "partition %d: this node's state at entry %d differs from that of most voters; "

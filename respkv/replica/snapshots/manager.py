@@ -23,10 +23,13 @@ from respkv.replica.protocol.snapshot_transfer import (
     SnapshotSender,
 )
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.checkpointer import Checkpointer
+from respkv.replica.snapshots.checkpointer import Checkpointer, Reason
+from respkv.replica.snapshots.damage_recovery import DamageRecovery
+from respkv.replica.snapshots.digests import Digests
+from respkv.replica.snapshots.hooks import CheckpointHooks
 from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.reclaimer import Reclaimer
-from respkv.replica.snapshots.repair import Repair
 from respkv.replica.snapshots.saved_states import (
     SavedStates,
     loading_state,
@@ -48,17 +51,24 @@ FREED_PER_STEP: Final = 1_000
 class SnapshotManager:
     """Manages the saved states of one replica, which has not applied anything yet."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: Replica, hooks: CheckpointHooks) -> None:
         self.partition = replica.partition
         self.installed = 0  # snapshots installed from a leader
         self.transfers = 0  # snapshots that this replica has begun to send
         self.rate_limiter = RateLimiter()  # shared by the node's partitions; only for learners
         base = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
         self.saved = SavedStates(
-            replica.runtime, replica.store.file_set, SnapshotName(base), replica.is_child
+            replica.runtime,
+            replica.store.file_set,
+            SnapshotName(base),
+            replica.is_child,
+            hooks.export_in_child,
         )
-        self.checkpointer = Checkpointer(replica, self.saved)
-        self.reclaimer = Reclaimer(replica, self.saved, self.checkpointer)
+        self._digests = Digests(replica, self.saved, hooks)
+        self._retention = LogRetention(replica, self.saved)
+        self.checkpointer = Checkpointer(replica, self.saved, self._digests, self._retention, hooks)
+        self.reclaimer = Reclaimer(replica, self.saved, self.checkpointer, self._retention)
+        self._hooks = hooks
         self._replica = replica
         self._fs = replica.store.volume.fs
         self._directory = replica.store.volume.directory
@@ -69,18 +79,18 @@ class SnapshotManager:
         self._receiver: IncomingSnapshot | None = None
         self._receive_after_ms = 0
         self._loading = Job(replica.runtime)  # receives or opens a state to replace the replica's
-        self.repair = Repair(replica, self.saved, self._rebuild_if_lost)
-        self.scrubber = Scrubber(replica, self.saved, self.checkpointer, self.repair)
+        self.recovery = DamageRecovery(replica, self.saved, self._rebuild_if_lost)
+        self.scrubber = Scrubber(replica, self.saved, self.checkpointer, self.recovery)
 
     @property
     def damage(self) -> LogDamaged | None:
         """The damage that this replica cannot repair by itself."""
-        return self._replica.damage or self.scrubber.damage
+        return self._replica.state.damage or self.scrubber.damage
 
     def close(self, then: Callable[[], None]) -> None:
         """Stop when the replica leaves this node; call `then` once nothing uses its files."""
         self.saved.is_closed = True
-        self.repair.close()
+        self.recovery.close()
         for sender in self._senders.values():
             sender.source.close()
         self.checkpointer.tick()
@@ -88,7 +98,7 @@ class SnapshotManager:
 
     def _when_idle(self, then: Callable[[], None]) -> None:
         jobs = self.checkpointer.job, self.saved.job, self.reclaimer.compaction, self._loading
-        for job in (*jobs, self.repair.job, self.scrubber.job):
+        for job in (*jobs, self.recovery.job, self.scrubber.job):
             if job.is_running:
                 job.when_ended.append(lambda: self._when_idle(then))
                 job.wake()
@@ -115,6 +125,18 @@ class SnapshotManager:
         attached = sum(self._replica.store.attachments.values())
         return records + attached - detached_bytes(self._replica.keyspace)
 
+    def request_digest(self) -> None:
+        """As the leader, have the replicas compare their digests soon."""
+        replica, checkpointer = self._replica, self.checkpointer
+        if replica.leads and not (replica.is_sole_voter or Reason.DIGEST in checkpointer.reasons):
+            checkpointer.request(Reason.DIGEST)
+            self._digests.announce()
+
+    def follow_digest(self, index: int) -> None:
+        """Take a digest at the same entry as the leader, unless it is too late for that."""
+        self._digests.follow(index)
+        self.checkpointer.begin_if_due()
+
     def inherit(self, keyspace: Keyspace, origin: list[int]) -> None:
         """Give a child its first state, as a snapshot would; again, if it was lost unsaved."""
         replica, configuration = (
@@ -126,7 +148,7 @@ class SnapshotManager:
             replica.snapshot_installed(keyspace, state.index, state.term)
             self.checkpointer.record(state, configuration.encode(), replica.snapshot_recorded)
         else:
-            if replica.is_diverged:  # a halt before a poison entry stays
+            if replica.state.needs_snapshot:  # a halt before a poison entry stays
                 replica.poison.halt_before(0)
             replica.state_rebuilt(keyspace, state.index, state.term)
 
@@ -144,8 +166,8 @@ class SnapshotManager:
 
     def _rebuild_if_lost(self) -> None:
         replica = self._replica
-        if replica.lost_state and not (
-            replica.is_diverged
+        if replica.state.is_lost and not (
+            replica.state.needs_snapshot
             or self.saved.is_inherited
             or self._loading.is_running
             or self.checkpointer.job.is_running
@@ -153,14 +175,14 @@ class SnapshotManager:
             self._load(self.saved.base, partial(self._rebuilding, self.saved.base))
 
     def _rebuilding(self, state: SnapshotName, backing: Backing) -> Work[None]:
-        """Reopen the last saved state, after damage or a speculative run that did not commit."""
+        """Reopen the last saved state, after damage or a speculation that did not commit."""
         replica = self._replica
         try:
             keyspace = yield from loading_state(backing, state, replica.initial_databases)
         except (LogDamaged, OSError) as error:
-            self.repair.begin(damage_in(error, self._directory))
+            self.recovery.begin(damage_in(error, self._directory))
             return
-        if not replica.is_diverged:
+        if not replica.state.needs_snapshot:
             replica.state_rebuilt(keyspace, state.index, state.term)
 
     # --- sending -----------------------------------------------------------------------------
@@ -181,14 +203,14 @@ class SnapshotManager:
         replica = self._replica
         self.checkpointer.tick()
         self.reclaimer.tick()
-        self.repair.tick()
+        self.recovery.tick()
         self.scrubber.tick()
         self._rebuild_if_lost()
         for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
             if self.saved.base.index >= index:
                 self._waiting_peers[peer] = None
             elif replica.applied_index >= index:
-                self.checkpointer.is_wanted = True
+                self.checkpointer.request(Reason.TRANSFER)
         self._waiting_peers.update(dict.fromkeys(replica.pop_snapshot_peers()))
         if self._waiting_peers:
             self._serve_waiting_peers()
@@ -224,7 +246,7 @@ class SnapshotManager:
             if raft.role != LEADER or not raft.is_member(peer) or peer in self._senders:
                 del self._waiting_peers[peer]
             elif state.index < raft.log.base_index or self.saved.is_inherited:
-                self.checkpointer.is_wanted = True  # a sole voter discards applied entries
+                self.checkpointer.request(Reason.TRANSFER)  # a sole voter discards applied entries
             elif peer in raft.silent_peers() or self._is_exporting or self.scrubber.is_urgent:
                 continue
             elif self.saved.has_snapshot(state):
@@ -247,13 +269,13 @@ class SnapshotManager:
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
         self.transfers += 1
-        self.checkpointer.is_sending = True
+        self._retention.is_sending = True
         self._send(sender)
 
     def _stop_sending(self, peer: int, ok: bool) -> None:
         sender = self._senders.pop(peer)
         sender.source.close()
-        self.checkpointer.is_sending = bool(self._senders)
+        self._retention.is_sending = bool(self._senders)
         if ok and sender.source.index < self._replica.raft.log.base_index:
             logger.warning(
                 "a follower of partition %d needs another snapshot, because the log was truncated "
@@ -308,7 +330,7 @@ class SnapshotManager:
         is_saving_it = chunk.index <= replica.applied_index and self.checkpointer.job.is_running
         if self._loading.is_running or is_saving_it or chunk.index in self.saved.pinned:
             return  # the leader sends the chunk again later
-        if replica.runtime.storage.has_dependent_child(self.partition):
+        if self._hooks.has_dependent_child(self.partition):
             return
         if replica.runtime.monotonic_ms() >= self._receive_after_ms:
             self._receive(chunk)
@@ -319,7 +341,7 @@ class SnapshotManager:
             self._abandon_receiver()
             if chunk.offset:
                 self._acknowledge(chunk, 0, done=False)
-            if chunk.offset or not self.repair.make_room(chunk.size):
+            if chunk.offset or not self.recovery.make_room(chunk.size):
                 return
             state = SnapshotName(snapshot_name(self.partition, chunk.index, chunk.log_term))
             receiver = self._receiver = IncomingSnapshot(self.saved.file_set, state, chunk)

@@ -4,8 +4,9 @@ from typing import Final
 
 from respkv.keyspace.snapshots.unsaved import detached_bytes, dirty_bytes
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.checkpointer import Checkpointer
+from respkv.replica.snapshots.checkpointer import Checkpointer, Reason
 from respkv.replica.snapshots.job import Job
+from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.storage.compaction import GOAL_RATIO, START_RATIO, compacting, needs_compaction
 from respkv.storage.damage import is_shortage
@@ -27,12 +28,19 @@ FLUSH_UNDO_FREE_BYTES: Final = 1 << 30
 class Reclaimer:
     """Compacts record files, and deletes obsolete files on a thread."""
 
-    def __init__(self, replica: Replica, saved: SavedStates, checkpointer: Checkpointer) -> None:
+    def __init__(
+        self,
+        replica: Replica,
+        saved: SavedStates,
+        checkpointer: Checkpointer,
+        retention: LogRetention,
+    ) -> None:
         self.compaction = Job(replica.runtime)
         self.deletion = Job(replica.runtime)
         self._replica = replica
         self._saved = saved
         self._checkpointer = checkpointer
+        self._retention = retention
         self._ticks = replica.partition  # the partitions of a node take turns
         self._checked_index = -1
         self._idle_checks = 0
@@ -48,12 +56,14 @@ class Reclaimer:
                 self._replica.log_writer.touch(self._replica)  # it may have stopped applying
         self.compaction.wake()
         self._ticks += 1
-        if self._ticks % CHECK_TICKS == 0 and not self._replica.lost_state:
+        if self._ticks % CHECK_TICKS == 0 and not self._replica.state.is_lost:
             is_idle = self._replica.applied_index == self._checked_index
             self._checked_index = self._replica.applied_index
             self._idle_checks = self._idle_checks + 1 if is_idle else 0
             self._compact()
-            self._checkpointer.watch_size()
+            self._retention.watch_size()
+            if not self._checkpointer.job.is_running and self._retention.is_deletion_stuck():
+                self._checkpointer.request(Reason.SPACE)
             self._request_checkpoint()
             self._remove_idle_snapshot()
 
@@ -94,14 +104,17 @@ class Reclaimer:
         def is_wanted() -> bool:
             copies_to_memory = room and store.records.is_stalled
             return not (
-                store.is_closed or self._saved.is_closed or replica.lost_state or copies_to_memory
+                store.is_closed
+                or self._saved.is_closed
+                or replica.state.is_lost
+                or copies_to_memory
             )
 
         self.compaction.start(compacting(store, tables, room, goal), is_wanted, self._compacted)
 
     def _compacted(self) -> None:
         self._replica.runtime.storage.compactions_running -= 1
-        if not (self._saved.is_closed or self._replica.lost_state):
+        if not (self._saved.is_closed or self._replica.state.is_lost):
             self._request_checkpoint()
 
     def _request_checkpoint(self) -> None:
@@ -119,7 +132,7 @@ class Reclaimer:
             or (freed and freed > self._checkpoint_cost())
             or (saved.base.index and not saved.has_checkpoint(saved.base))
         ):
-            checkpointer.reclaim_index = replica.applied_index
+            checkpointer.request(Reason.RECLAIM)
 
     def _checkpoint_cost(self) -> int:
         """Return how many bytes an extra checkpoint must free."""

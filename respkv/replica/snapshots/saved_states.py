@@ -16,6 +16,7 @@ from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read
 from respkv.log.spares import is_disk_full
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots.export import DAMAGED, exporting
+from respkv.replica.snapshots.hooks import ChildExport
 from respkv.replica.snapshots.job import Job
 from respkv.steps import PAUSED, Steps, Work
 from respkv.storage.damage import RecordDamaged, is_shortage
@@ -58,7 +59,12 @@ class SavedStates:
     """Exports a replica's checkpoints, and removes the states that it no longer needs."""
 
     def __init__(
-        self, runtime: Runtime, file_set: FileSet, base: SnapshotName, is_child: bool
+        self,
+        runtime: Runtime,
+        file_set: FileSet,
+        base: SnapshotName,
+        is_child: bool,
+        export_in_child: ChildExport | None,
     ) -> None:
         self.base = base  # the log begins after it, once the WAL's record of that is durable
         self.durable_index = base.index  # of the last such record that is
@@ -74,6 +80,7 @@ class SavedStates:
         self._digest: str | None = None  # of the running export; "" if it has failed
         self._has_child = False
         self._is_split_off = is_child
+        self._export_in_child = export_in_child
 
     @property
     def is_inherited(self) -> bool:
@@ -141,11 +148,7 @@ class SavedStates:
             self.job.start(work, lambda: self._has_child or not self.is_closed, self._exported)
 
     def _exporting(self, state: SnapshotName, target: str) -> Work[None]:
-        fs, path, in_child = (
-            self._volume.fs,
-            self._volume.path,
-            self._runtime.storage.export_in_child,
-        )
+        fs, path, in_child = self._volume.fs, self._volume.path, self._export_in_child
         held = self.file_set.files_of(state.checkpoint)  # a running checkpoint may replace it
         self.file_set.hold(held)
         try:

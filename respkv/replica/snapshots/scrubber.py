@@ -7,9 +7,9 @@ from respkv.keyspace.snapshots.unsaved import rewrite_record
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import read_snapshot
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.checkpointer import Checkpointer
+from respkv.replica.snapshots.checkpointer import Checkpointer, Reason
+from respkv.replica.snapshots.damage_recovery import DamageRecovery
 from respkv.replica.snapshots.job import Job
-from respkv.replica.snapshots.repair import Repair
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import PAUSED, Work
 from respkv.storage.chunk_files import read_file
@@ -26,14 +26,18 @@ class Scrubber:
     """Runs one pass at a time. A routine pass spends `NodeStorage.scrub_credit`."""
 
     def __init__(
-        self, replica: Replica, saved: SavedStates, checkpointer: Checkpointer, repair: Repair
+        self,
+        replica: Replica,
+        saved: SavedStates,
+        checkpointer: Checkpointer,
+        recovery: DamageRecovery,
     ) -> None:
         self.job = Job(replica.runtime)
         self.damage: LogDamaged | None = None  # of a record that nothing can replace now
         self._replica = replica
         self._saved = saved
         self._checkpointer = checkpointer
-        self._repair = repair
+        self._recovery = recovery
         self._storage = replica.runtime.storage
         self.is_urgent = False
         self._urgent_after_ms = 0
@@ -45,7 +49,7 @@ class Scrubber:
     def tick(self) -> None:
         """Continue a pass; run one at full speed if another reader has met damage."""
         now_ms = self._replica.runtime.monotonic_ms()
-        if self._replica.lost_state or self._checked.is_closed:
+        if self._replica.state.is_lost or self._checked.is_closed:
             self.damage = None
         elif self.damage is not None:
             self._turn_to_peers(self.damage, now_ms)
@@ -54,7 +58,7 @@ class Scrubber:
             if not self.job.is_running:
                 self._saved.is_suspect = False
                 self._urgent_after_ms = now_ms + RETRY_MS
-                self._checkpointer.frees_space = True  # the record may be dead by now
+                self._checkpointer.request(Reason.SPACE)  # the record may be dead by now
                 self.start()
         self.job.wake()
 
@@ -65,7 +69,7 @@ class Scrubber:
             self._lost, self._rewritten, self._checked = None, set(), store
             self.job.start(
                 self._pacing(self._checking()),
-                lambda: not (store.is_closed or replica.lost_state or self._saved.is_closed),
+                lambda: not (store.is_closed or replica.state.is_lost or self._saved.is_closed),
                 self._ended,
             )
 
@@ -100,8 +104,8 @@ class Scrubber:
             self.damage = None
             for damage in replica.store.condemn_incomplete():
                 self._rewrite(damage)
-        elif (yield from self._repair.preparing_rebuild(self._lost)):
-            self._repair.begin(self._lost)
+        elif (yield from self._recovery.preparing_rebuild(self._lost)):
+            self._recovery.begin(self._lost)
         else:  # the other keys stay available until another replica leads
             self._storage.damage_found += self.damage is None
             self.damage = self._lost
@@ -120,7 +124,7 @@ class Scrubber:
                     saved.export(state, True, lambda _: None)
 
     def _check_records(self, table: Table, positions: list[int]) -> None:
-        self._repair.is_scrubbing = True
+        self._recovery.is_scrubbing = True
         try:
             for position in positions:
                 try:
@@ -131,10 +135,10 @@ class Scrubber:
                     else:
                         self._lost = self._lost or error.damage
         finally:
-            self._repair.is_scrubbing = False
+            self._recovery.is_scrubbing = False
 
     def _rewrite(self, damage: LogDamaged) -> None:
-        self._checkpointer.must_rewrite = True
+        self._checkpointer.request(Reason.REWRITE)
         if damage.file not in self._rewritten:
             self._rewritten.add(damage.file)
             self._storage.damage_found += 1
@@ -145,8 +149,8 @@ class Scrubber:
         """A leader transfers first, so the last of several damaged replicas goes on serving."""
         replica, raft = self._replica, self._replica.raft
         if raft.leader_id not in (0, raft.node_id):
-            self._storage.damage_found -= 1  # the repair counts it
-            self._repair.begin(damage)
+            self._storage.damage_found -= 1  # the recovery counts it
+            self._recovery.begin(damage)
         elif replica.leads and now_ms >= self._transfer_after_ms:
             unfit = raft.node_id, *raft.halted_peers(), *raft.silent_peers()
             targets = [voter for voter in raft.voters if voter not in unfit]

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.local import NodeEnvironment
+from respkv.keyspace.local import NodeEnvironment, NoNode
 from respkv.scripts import shebang
 from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.legacy.calls import Calls, Outgrown
@@ -68,7 +68,8 @@ class Engine:
         """
         db, may_park, node = keyspace.db_index, keyspace.context.may_block, keyspace.node
         keyspace.context.may_block = False
-        keyspace.node = NodeEnvironment(node.command_stats)  # the same options on every replica
+        # The options must be the same on every replica.
+        keyspace.node = NodeEnvironment(node.command_stats, NoNode())
         keyspace.context.in_legacy_script = True
         calls = Calls(caller, keyspace.rng().below(1 << 31))
         try:

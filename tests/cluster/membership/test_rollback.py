@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from respkv.cli.wal import wal
-from respkv.cluster.runs import RUNS_MAX, Position, is_rolled_back
+from respkv.cluster.incarnations import INCARNATIONS_MAX, Position, is_rolled_back
 from respkv.node.cluster.rollback_guard import FILE
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.machine import DIRECTORY
@@ -99,7 +99,7 @@ def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
         cluster.advance(REPORTED)
         for each in cluster.nodes:
             each.kill()
-        for _ in range(RUNS_MAX + 2):
+        for _ in range(INCARNATIONS_MAX + 2):
             node.launch()
             cluster.advance(0.1)
             node.machine.crash(power_loss=True)
@@ -108,9 +108,9 @@ def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
 
 
 @pytest.mark.parametrize(
-    ("runs", "was_refused", "expected"),
+    ("incarnations", "was_refused", "expected"),
     [
-        ([(3, "c", 10)], False, False),  # the same run
+        ([(3, "c", 10)], False, False),  # the same incarnation
         ([(3, "c", 10), (4, "d", 50)], True, False),
         ([(3, "c", 10), (4, "d", 49), (5, "e", 900)], False, True),
         ([(2, "b", 5), (3, "fork", 900)], False, True),
@@ -121,9 +121,9 @@ def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
     ],
 )
 def test_the_run_history_distinguishes_a_copy_from_the_original(
-    runs: list[tuple[int, str, int]], was_refused: bool, expected: bool
+    incarnations: list[tuple[int, str, int]], was_refused: bool, expected: bool
 ) -> None:
-    listed = [Position(*run) for run in runs]
+    listed = [Position(*each) for each in incarnations]
     assert is_rolled_back(listed, Position(3, "c", 50), was_refused) == expected
 
 

@@ -13,6 +13,7 @@ from tests.cluster.security.test_passwords import restart
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import until, wait_until
+from tests.network.peers import peer_network
 
 OLD = {"cluster-secret": "old"}
 BOTH = {"cluster-secret": "new", "cluster-secret-previous": "old"}
@@ -23,7 +24,7 @@ EMPTY_PREVIOUS = {"cluster-secret": "new", "cluster-secret-previous": ""}
 
 def network(number: int, options: dict[str, str], removals: list[str]) -> PeerNetwork:
     secret, *older = accepted_secrets(read_config(None, list(options.items())))
-    return PeerNetwork(
+    return peer_network(
         number, f"node-{number}", "cluster", secret, lambda *_: None, lambda *_: None, 1 << 20,
         lambda: 0.1, older_secrets=older, on_removal=removals.append,
     )  # fmt: skip

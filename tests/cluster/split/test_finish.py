@@ -44,7 +44,7 @@ def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
         unsaved, lagging = [node for node in cluster.nodes if node is not leader]
         for node in cluster.nodes:
             node.machine.member.view.reclaims_leadership = False
-        unsaved.machine.storage.is_log_needed = lambda _: True  # delays its checkpoints
+        unsaved.machine.member.is_log_needed = lambda _: True  # delays its checkpoints
         assert leader.call("INCR", UPPER) == 1
         request_split(cluster, 2)
         cluster.advance(2)
@@ -76,7 +76,7 @@ def test_a_child_gets_its_quorum_from_a_replica_whose_parent_is_lost():
         assert partitions_at(diverged) == 2
         wait_for_split(cluster, 2)
         assert cluster.at_leader(b"INCR", UPPER) == 1
-        wait_until(lambda: not any(each.lost_state for each in diverged.machine.replicas()))
+        wait_until(lambda: not any(each.state.is_lost for each in diverged.machine.replicas()))
         leader.kill()
         cluster.start(absent)
         assert_filled(cluster, others=1)
@@ -110,7 +110,7 @@ def test_a_replica_that_is_being_deleted_does_not_split():
         leader = cluster.leader_of(UPPER)
         node = next(at for at in cluster.nodes if at is not leader and at.machine.partitions)
         partitions = node.machine.member.partitions
-        replica, job = partitions.replicas[0], partitions.snapshot_managers[0].repair.job
+        replica, job = partitions.replicas[0], partitions.snapshot_managers[0].recovery.job
         replica.awaits_record = True  # stores the split's entries, but does not apply them yet
         job.start((0 for _ in count()), lambda: True, lambda: None)  # delays the deletion
         request_split(cluster, 2)
@@ -129,7 +129,7 @@ def test_an_unsaved_child_stays_halted_before_a_poison_entry():
     with one_partition() as cluster:
         leader = cluster.leader_of(UPPER)
         node = next(at for at in cluster.nodes if at is not leader)
-        node.machine.storage.is_log_needed = lambda _: True  # delays its checkpoints
+        node.machine.member.is_log_needed = lambda _: True  # delays its checkpoints
         request_split(cluster, 2)
         cluster.advance(2)
         marks = node.machine.partitions[1].poison.marks

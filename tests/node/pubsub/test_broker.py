@@ -10,7 +10,16 @@ from respkv.network.peer.publish_queue import (
     decode_publications,
     encode_publication,
 )
-from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, SHARD, Kind, PubSub, Subscriptions
+from respkv.node.pubsub.broker import (
+    CHANNEL,
+    KINDS,
+    PATTERN,
+    SHARD,
+    Kind,
+    LocalOnly,
+    PubSub,
+    Subscriptions,
+)
 from respkv.node.pubsub.pattern_index import PatternIndex
 from respkv.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
 from respkv.wire.reply import Push, encode
@@ -44,7 +53,7 @@ class Registry(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.pubsub = PubSub()
+        self.pubsub = PubSub(LocalOnly)
         self.clients = [Listener(2), Listener(3), Listener(2)]
         self.model: set[tuple[int, Kind, bytes]] = set()
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Subscriptions
+from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, LocalOnly, PubSub, Subscriptions
 from respkv.node.replicated.subscriber_gossip import SubscriberGossip
 from respkv.wire.run import Argv
 
@@ -40,7 +40,9 @@ class Nodes:
 
     def start(self, node: int) -> None:
         self.starts += 1
-        self.pubsub[node] = PubSub()
+        relay = LocalOnly()
+        relay.subscription_changed = lambda *changed: self.news[node].note_change(*changed)
+        self.pubsub[node] = PubSub(lambda: relay)
         self.clients[node] = [Client(), Client()]
 
         def send(other: int, number: int, is_full: bool, argv: Argv) -> None:

@@ -14,7 +14,8 @@ def test_a_read_waits_while_a_rebuilt_replica_replays_the_clients_write(
     client = follower.raw_client()
     client.send_bytes(b"WATCH key\r\nSET key new\r\nWAIT 9 500\r\nGET key\r\n")
     assert client.replies(2) == [b"OK", b"OK"]  # WATCH has taken a round
-    replica.lost_state = replica.awaits_record = True  # the pause stands for a long replay
+    replica.state.mark_lost()
+    replica.awaits_record = True  # the pause stands for a long replay
     replica.state_rebuilt(
         load_state(snapshot[0], replica.keyspace.backing.another()), *snapshot[1:]
     )

@@ -14,7 +14,8 @@ from tests.replica.one_voter import OneVoter
 def runtime_with(syncer):
     wal = OneVoter(FaultyDisk(SeededRng(1))).replica.log_writer.wal
     runtime = NodeRuntime(asyncio.get_running_loop(), wal, syncer)
-    runtime.log_writer = LogWriter(wal, runtime, wait_for_sync=False)
+    runtime.log_writer = LogWriter(wal, runtime, wait_for_sync=False, when_full=lambda: None)
+    runtime.send_messages = lambda: None
     return runtime
 
 

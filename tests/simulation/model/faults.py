@@ -60,7 +60,7 @@ class Faults:
         self.quick_syncs = 200  # per mille
         self.slow_scripts = 300  # per mille of a script's time checks that suspend it
         self.long_steps = 0  # per mille of steps: long enough for another leader to be elected
-        self.cuts_after_runs = 0  # per mille of speculative runs: the leader is isolated afterwards
+        self.cuts_after_runs = 0  # per mille of speculations: the leader is isolated afterwards
         self.late_confirmations = 100  # per mille of scripts that run while reads await a quorum
         self.kills_of_scripts = 400  # per mille of long steps
         self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
@@ -324,7 +324,7 @@ class Faults:
             world.after(delay, lambda: self._isolate_only(node))
 
     def batch_ran(self, node: "SimulatedNode", has_open_reads: bool) -> None:
-        """Possibly isolate a leader whose keyspace is ahead of its log after a speculative run."""
+        """Possibly isolate a leader whose keyspace is ahead of its log after a speculation."""
         if has_open_reads and not self.over and self.world.happens(self.late_confirmations):
             self.confirm_late(node)
             return

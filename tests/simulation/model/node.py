@@ -104,7 +104,6 @@ class SimulatedNode(Machine):
     def _join(self) -> None:
         self.simulation.invariants.check_bootstrap(self)
         super()._join()
-        self.storage.on_digest = self._check_digest
         self.simulation.repairs.watch(self)
 
     def crash(self, power_loss: bool) -> None:
@@ -238,8 +237,8 @@ class SimulatedNode(Machine):
 
     def save(self) -> None:
         """Take checkpoints as BGSAVE does, which keeps no log for a follower that is down."""
-        if self.booted and not self.node.snapshots.running:
-            self.node.snapshots.start(lambda ok: self.world.count("snapshots failed", not ok))
+        if self.booted and not self.node.checkpoints.running:
+            self.node.checkpoints.start(lambda ok: self.world.count("snapshots failed", not ok))
 
     def limit_memory(self, limit_bytes: int, policy: str) -> None:
         """Set maxmemory and its policy, as CONFIG SET does."""
@@ -260,13 +259,12 @@ class SimulatedNode(Machine):
         self.simulation.invariants.record_announcement(self)
         return answer
 
-    def _check_digest(self, partition: int, index: int, digest: str) -> None:
+    def digest_computed(self, partition: int, index: int, digest: str) -> None:
         """Compare the digest of a checkpoint's files with the state of the other replicas."""
         self.world.count("snapshots built")
         if not self.has_bit_flips:
             check_durable(self, partition, index)
         self.simulation.invariants.state_seen(self, partition, index, bytes.fromhex(digest))
-        self.member.consistency_check.durable(partition, index, digest)
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
         """Send messages, and inspect them for votes, transfers and forwarded batches."""

@@ -3,6 +3,7 @@
 from respkv.entry import Entry
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, checkpoints, snapshots
@@ -32,7 +33,7 @@ class Replay:
         A parent must be checked before its children.
         """
         keyspace = self._inherited or Keyspace(max(self.databases, 1))
-        keyspace.node.child_backing = lambda _: Backing()
+        keyspace.node.services = NoNode(lambda _: Backing())
         end = None if self.children or self._inherited else max(self.digests, default=0)
         for entry in self.entries[:end]:
             keyspace.local.changed = []

@@ -4,21 +4,18 @@ from typing import TYPE_CHECKING, cast
 
 from respkv.clock import SeededRng, seed_of
 from respkv.commands.table import Command
-from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.node.routing.reply_order import PartitionClient
-from respkv.replica.apply.speculative_run import SpeculativeRun
+from respkv.replica.apply.speculation import Speculation
 from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
 from respkv.replica.client import Client
-from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.base import ReplicaBase, ReplicaParts
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.execution import Executor
-from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
-from respkv.replica.runtime import Peers, Runtime
 from respkv.simulation.violation import Violation
 from respkv.wire.run import Run
 from tests.keyspace.forms import change_forms
@@ -47,19 +44,10 @@ def _fits_state(batch: Batch) -> bool:
 class WatchedReplica(Replica):
     """A `Replica` that reports to its partition's invariants; call `watch` before using it."""
 
-    def __init__(
-        self,
-        partition: int,
-        raft: Raft,
-        keyspace: Keyspace,
-        applied: tuple[int, int],
-        log_writer: LogWriter,
-        runtime: Runtime,
-        peers: Peers,
-    ) -> None:
-        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+    def __init__(self, parts: ReplicaParts) -> None:
+        super().__init__(parts)
         self._blocked = WatchedBlockedClients(self.proposals)
-        self._executor = WatchedExecutor(runtime, self._blocked)
+        self._executor = WatchedExecutor(parts.runtime, self._blocked)
 
     def watch(self, node: "SimulatedNode", invariants: "PartitionInvariants") -> None:
         """Report all further activity to `invariants`."""
@@ -179,7 +167,7 @@ class WatchedReplica(Replica):
         super()._lose_state()
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
-        self._host.world.count("states rebuilt", self.lost_state)
+        self._host.world.count("states rebuilt", self.state.is_lost)
         super()._replace_keyspace(keyspace, index, term)
 
     # --- failover of forwarded batches -------------------------------------------------------
@@ -195,19 +183,19 @@ def _host_of(replica: ReplicaBase) -> "SimulatedNode":
 
 
 class WatchedExecutor(Executor):
-    """An `Executor` that counts speculative runs, and lets faults strike right after one."""
+    """An `Executor` that counts speculations, and lets faults strike right after one."""
 
-    def _log_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
+    def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         host = _host_of(replica)
         host.simulation.faults.batch_ran(host, bool(replica.read_queue._open))
-        return super()._log_run(replica, run)
+        return super()._propose_effects(replica, speculation)
 
-    def deliver(self, replica: ReplicaBase, run: SpeculativeRun) -> None:
-        """Count the committed run."""
+    def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
+        """Count the committed speculation."""
         world = _host_of(replica).world
         world.count("speculative batches")
-        world.count("batches split", run.has_rest)
-        super().deliver(replica, run)
+        world.count("batches split", speculation.has_rest)
+        super().deliver(replica, speculation)
 
 
 class WatchedBlockedClients(BlockedClients):

@@ -5,6 +5,7 @@ from typing import Final
 
 from respkv.config import Config
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.replica.snapshots.checkpointer import Reason
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.replica.snapshots.threshold import (
@@ -24,7 +25,7 @@ SAVE: Final = "save"  # SAVE or BGSAVE
 REWRITE: Final = "rewrite"  # BGREWRITEAOF
 
 
-class SnapshotScheduler:
+class CheckpointScheduler:
     """Runs one pass at a time, over all or the due partitions in turn, and records the result."""
 
     def __init__(
@@ -84,7 +85,11 @@ class SnapshotScheduler:
             return
         if self.running:  # the pass may wait for a split, and that for a follower's snapshot
             for each in [manager.checkpointer for manager in managers]:
-                if each.is_wanted and not each.job.is_running and each.is_due(False):
+                if (
+                    Reason.TRANSFER in each.reasons
+                    and not each.job.is_running
+                    and each.is_due(False)
+                ):
                     each.save(lambda _: None, is_urgent=True)
             return
         is_long = is_cramped or wal.bytes_held() >= self.due_at_bytes()
@@ -135,7 +140,7 @@ class SnapshotScheduler:
         if self._undigested_bytes >= pass_bytes:
             self._undigested_bytes = 0
             for manager in managers:
-                manager.checkpointer.request_digest()
+                manager.request_digest()
 
     def _start(self, managers: list[SnapshotManager], then: Callable[[bool], None] | None) -> None:
         self.began = self._runtime.now_ms() / 1000

@@ -31,7 +31,7 @@ def salvage_advice(directory: str) -> str:
     )
 
 
-class Repair:
+class DamageRecovery:
     """Rebuilds from intact local files, or else asks the leader, or else stops the node."""
 
     def __init__(self, replica: Replica, saved: SavedStates, rebuild: Callable[[], None]) -> None:
@@ -46,8 +46,8 @@ class Repair:
         self._ticks = 0  # since another replica was the leader
         self._campaign_ticks = LEADERLESS_TICKS
         saved.file_set.on_damage = self._read_failed
-        if replica.damage is not None:  # at startup
-            self.begin(replica.damage)
+        if replica.state.damage is not None:  # at startup
+            self.begin(replica.state.damage)
 
     def close(self) -> None:
         """Ignore further damage, and break the reference cycles through both callbacks."""
@@ -60,7 +60,7 @@ class Repair:
         return self._replica.raft.voters != [self._replica.raft.node_id]
 
     def _read_failed(self, damage: LogDamaged) -> None:
-        if not (self._replica.lost_state or self.is_scrubbing):
+        if not (self._replica.state.is_lost or self.is_scrubbing):
             self.begin(damage)
 
     def begin(self, damage: LogDamaged) -> None:
@@ -71,7 +71,7 @@ class Repair:
             replica.runtime.storage.damage_found += 1
             self.job.start(
                 self._replacing(damage),
-                lambda: replica.damage is not None and not self._saved.is_closed,
+                lambda: replica.state.damage is not None and not self._saved.is_closed,
                 self._rebuild,
             )
 
@@ -83,7 +83,7 @@ class Repair:
         replica.give_up_proposals()
         if (yield from self.preparing_rebuild(damage)):
             self._rebuild_after_ms = runtime.monotonic_ms() + REBUILD_INTERVAL_MS
-            replica.damage = None
+            replica.state.mark_rebuildable()
             action = "rebuilding it from its other files"
         elif not self.has_peers:
             advice = salvage_advice(self._volume.directory)
@@ -108,7 +108,7 @@ class Repair:
             return False
         if saved.base is not state or not saved.has_snapshot(state):
             return False
-        if self._replica.lost_state:
+        if self._replica.state.is_lost:
             saved.file_set.remove_manifest(state.checkpoint)
         return True
 
@@ -128,7 +128,7 @@ class Repair:
         """
         self.job.wake()
         replica, raft = self._replica, self._replica.raft
-        if replica.damage is None:
+        if replica.state.damage is None:
             self._ticks, self._campaign_ticks = 0, LEADERLESS_TICKS
             return
         self._ticks = self._ticks + 1 if raft.leader_id in (0, raft.node_id) else 0
@@ -136,7 +136,7 @@ class Repair:
             self._ticks, self._campaign_ticks = 0, min(self._ticks, LEADERLESS_TICKS_MAX)
             replica.give_up_proposals()
         # If log time is known only to the lost state, a new entry would turn it back.
-        raft.lost_state = self._ticks < self._campaign_ticks or not raft.log_time_ms
+        raft.may_campaign = self._ticks >= self._campaign_ticks and raft.log_time_ms != 0
 
     def make_room(self, snapshot_bytes: int) -> bool:
         """Return whether a leader's snapshot fits on the disk, together with its records.

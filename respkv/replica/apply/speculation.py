@@ -16,7 +16,7 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
-from respkv.scripts.preemption import Run
+from respkv.scripts.preemption import Task
 from respkv.wire.reply import Reply, frozen, is_error
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
@@ -33,7 +33,7 @@ class Outcome:
         self.changed: list[Change] | None = None  # None unless changes are recorded
 
 
-class SpeculativeRun:
+class Speculation:
     """The speculative execution of one batch; a long script is preempted and resumed later."""
 
     def __init__(
@@ -53,7 +53,7 @@ class SpeculativeRun:
         self.outcomes: list[Outcome] = []
         self.is_logged = False
         self.has_rest = False
-        self.run = Run(self._run_items, is_time_up)
+        self.task = Task(self._run_items, is_time_up)
         self.effects = EntryEffects(keyspace, bytes_max[1], refuses_growth)
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
@@ -107,7 +107,7 @@ class SpeculativeRun:
         effects.is_logged = kind in (LOGGED, COMPOSED)
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
-        run = handler if kind == LOGGED else checked(handler, principal, keyspace)
+        call = handler if kind == LOGGED else checked(handler, principal, keyspace)
         for argv in argvs:
             keyspace.trim_cache()
             refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
@@ -121,7 +121,7 @@ class SpeculativeRun:
             elif kind == COMPOSED:
                 effects.begin(db)
             try:
-                reply = run(keyspace, argv)
+                reply = call(keyspace, argv)
             except Exception as error:
                 reply = error_reply(error, argv)
             if is_error(reply):  # a script may return one as well

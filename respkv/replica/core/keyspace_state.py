@@ -1,0 +1,93 @@
+"""Whether a replica's keyspace may be read, and what must happen before it may be again."""
+
+from typing import Final
+
+from respkv.consensus.raft import Raft
+from respkv.log.damage import LogDamaged
+from respkv.replica.apply.speculation import Speculation
+
+COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
+SPECULATIVE: Final = 1  # it also has the effects of a batch whose entry is not applied yet
+LOST: Final = 2  # it is wrong, and is rebuilt from the local checkpoint and log
+DAMAGED: Final = 3  # it is wrong, and the local checkpoint may be unreadable
+DIVERGED: Final = 4  # it is wrong, and so is the local checkpoint
+
+
+class KeyspaceState:
+    """The state of a replica's keyspace. `replica/DESIGN.md` has the diagram of its transitions.
+
+    Only the methods of this class change its fields. From LOST on, a state never gives way to an
+    earlier one in the list above, except by `mark_rebuildable` and `mark_replaced`.
+    """
+
+    def __init__(self, raft: Raft) -> None:
+        self.value = COMMITTED
+        # The batch that is executing or uncommitted. It outlasts SPECULATIVE if the state is lost.
+        self.speculation: Speculation | None = None
+        self.damage: LogDamaged | None = None  # until the local files are known to avoid it
+        # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
+        self.reads_without_quorum = False
+        self._raft = raft
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether the keyspace is wrong, so that nothing is read, applied or saved from it."""
+        return self.value >= LOST
+
+    @property
+    def needs_snapshot(self) -> bool:
+        """Whether the local files cannot rebuild the keyspace, as far as is known."""
+        return self.value >= DAMAGED
+
+    def update_reads(self, serves_alone: bool) -> None:
+        """Recompute `reads_without_quorum`. Every transition clears it until the next call."""
+        self.reads_without_quorum = serves_alone and self.value == COMMITTED
+
+    def begin_speculation(self, speculation: Speculation) -> None:
+        """COMMITTED becomes SPECULATIVE."""
+        self.speculation = speculation
+        self._enter(SPECULATIVE)
+
+    def end_speculation(self) -> Speculation | None:
+        """Remove and return the speculation, whose entry is being applied unless the state is lost."""
+        speculation, self.speculation = self.speculation, None
+        if self.value == SPECULATIVE:
+            self._enter(COMMITTED)
+        return speculation
+
+    def mark_lost(self) -> None:
+        """Discard the keyspace and its speculation, whose entry will never be applied."""
+        self.speculation = None
+        self._lose(LOST)
+
+    def mark_damaged(self, damage: LogDamaged) -> None:
+        """Stop using the keyspace, although a command may be half done.
+
+        A restart forgets this: the file may have been restored, and every read verifies it anyway.
+        """
+        self.damage = damage
+        self._lose(DAMAGED)
+
+    def mark_rebuildable(self) -> None:
+        """DAMAGED becomes LOST: the local checkpoint or snapshot avoids the damage."""
+        self.damage = None
+        if self.value == DAMAGED:
+            self._enter(LOST)
+
+    def mark_diverged(self) -> None:
+        """Wait for a leader's snapshot."""
+        self._lose(DIVERGED)
+
+    def mark_replaced(self) -> None:
+        """Any state becomes COMMITTED, with a keyspace that was rebuilt or received."""
+        self.speculation = self.damage = None
+        self._raft.may_campaign = True
+        self._enter(COMMITTED)
+
+    def _lose(self, value: int) -> None:
+        self._raft.may_campaign = False
+        self._enter(max(self.value, value))
+
+    def _enter(self, value: int) -> None:
+        self.value = value
+        self.update_reads(False)
