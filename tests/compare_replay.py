@@ -1,6 +1,6 @@
 """Checks that the commands which a release refused have no effect when this version replays its log.
 
-python -m tests.compare_replay --released 0.3.0 [--count 3]
+python -m tests.compare_replay --released 0.4.0 [--count 3]
 
 A server of that release receives generated calls of every new or changed data command: alone, in a
 transaction, and in a script that stores the reply. It is killed, and this version opens its directory.
@@ -73,11 +73,13 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as scratch:
         options = "--enable-debug-command", "yes", "--save", ""
         old, new = [ServerProcess(Path(scratch) / "data", *options) for _ in range(2)]
-        old.python, old.source = sys.executable, unpack(arguments.released, Path(scratch))
+        # A server of another build runs in `scratch`, and must not find the release there.
+        old.source = unpack(arguments.released, Path(scratch) / "released")
         with old:
             old_digest, before = contents(old, pipelines(arguments.count))
             old.kill_group()
-        assert not list(old.directory.rglob("snapshot-*")), "a snapshot would hide the log"
+        saved = [*old.directory.rglob("snapshot-*"), *old.directory.rglob("checkpoint-*")]
+        assert not saved, f"{saved[0].name} would hide the log"
         with new:
             new_digest, after = contents(new, iter(()))
     differing = sorted({key for key, _ in before.items() ^ after.items()})

@@ -4,7 +4,7 @@ python -m tests rolling-upgrade --released VERSION [--writers 2]
 
 redis-py's cluster clients write throughout, with their default settings. After each node changes
 its version, commands of every data type run, and all nodes must hold the same data. Finally,
-`respkv cluster upgrade` enables the new semantics.
+`respkv cluster upgrade` enables the new semantics, if this version has any.
 """
 
 import argparse
@@ -13,17 +13,18 @@ import socket
 import subprocess
 import sys
 import tempfile
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
 from respkv.clock import SeededRng
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
-from respkv.semantics import CHECKPOINT_SEMANTICS, FUNCTIONS_SEMANTICS, SEMANTICS
+from respkv.semantics import CHECKPOINT_SEMANTICS, FUNCTIONS_SEMANTICS, JSON_SEMANTICS, SEMANTICS
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import LocalCluster, replies_of
+from tests.harness.process import ServerProcess
 from tests.harness.releases import semantics_of, unpack
 from tests.harness.wait import wait_until
 from tests.processes.rolling import (
@@ -54,10 +55,12 @@ OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local"
 class MixedWorkload:
     """Sends random commands of every data type, which all versions must apply identically."""
 
-    def __init__(self, local_cluster: LocalCluster) -> None:
+    def __init__(self, local_cluster: LocalCluster, has_json: bool) -> None:
         self._local_cluster = local_cluster
         self._rng = SeededRng(1)
-        self._calls = {tag: CallGenerator(self._rng, tag, newer=True) for tag in TAGS}
+        self._calls = {
+            tag: CallGenerator(self._rng, tag, newer=True, json=has_json) for tag in TAGS
+        }
         for tag, calls in self._calls.items():
             large = [
                 line.replace("{}", tag.decode()).encode().split() for line in LARGE.split("\n")
@@ -68,7 +71,7 @@ class MixedWorkload:
         """Send more commands, and wait until all nodes hold the same data."""
         for tag in TAGS:
             self._send(tag, [words for _ in range(CALLS) for words in self._some(tag)])
-        names = [*ALL_KEYS.encode().split(), b"kept", b"text", b"texts", b"long"]
+        names = [*ALL_KEYS.encode().split(), b"kept", b"text", b"texts", b"long", b"j"]
         keys = [tag + name for tag in TAGS for name in names]
         held: list[list[bytes]] = []
 
@@ -125,8 +128,8 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     result = RollingResult([Phase("undisturbed")])
     with LocalCluster(directory, *OPTIONS, source=released) as local_cluster:
         shares = shares_of(local_cluster)
-        workload = MixedWorkload(local_cluster)
         released_semantics = semantics_of(released)
+        workload = MixedWorkload(local_cluster, has_json=released_semantics >= JSON_SEMANTICS)
         with Writers(local_cluster, writers, result) as load:
             for name, source in (("up", None), ("down", released), ("up again", None)):
                 for number, node in enumerate(local_cluster.nodes, 1):
@@ -157,7 +160,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
             node = local_cluster.nodes[0]
             assert node.call("SAVE") == b"OK"
             during(result, "stop 1", lambda: stop(node))
-            _check_refusal(released, node.directory)
+            _check_refusal(released, released_semantics, node.directory)
             during(result, "start 1", lambda: start(local_cluster, node, shares))
             workload.check()
             load.wait_for_all_keys()
@@ -166,12 +169,21 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     return result
 
 
-def _check_refusal(released: Path, directory: Path) -> None:
-    if semantics_of(released) < CHECKPOINT_SEMANTICS:
+def _check_refusal(released: Path, released_semantics: int, directory: Path) -> None:
+    """Check that the release refuses a directory for which newer semantics are enabled."""
+    if released_semantics < CHECKPOINT_SEMANTICS:
         words = [sys.executable, "-m", "respkv", "wal", "salvage", directory, "--accept-loss"]
         done = subprocess.run(words, cwd=released, capture_output=True, text=True, check=False)
         assert done.returncode == 1, done
         assert "log format 2" in done.stderr, done
+    elif released_semantics < SEMANTICS:
+        # It has a port and a log of its own, so neither the writers nor the error count meet it.
+        old = ServerProcess(directory, "--cluster-enabled", "yes")
+        old.source, old.log = released, directory.with_name("refusal.log")
+        with closing(old):
+            old.launch()
+            wait_until(lambda: not old.is_running, old.log_text)
+        assert "written by a newer version" in old.log_text(), old.log_text()
 
 
 def _enable_new_semantics(local_cluster: LocalCluster) -> None:

@@ -1,20 +1,21 @@
-"""The changelog's way from a standalone server back to the previous release."""
+"""The changelog's way from a standalone server back to an earlier release."""
 
 import pytest
 
 from tests.backup.tools import restore_into
 from tests.harness.client import InlineClient
 from tests.harness.process import ServerProcess
-from tests.harness.releases import unpack
+from tests.harness.releases import RELEASES, unpack
 
 
 @pytest.mark.system
-def test_a_directory_restores_into_the_previous_release(tmp_path):
+@pytest.mark.parametrize("release", ["0.3.0", list(RELEASES)[-1]])
+def test_a_directory_restores_into_an_earlier_release(release, tmp_path):
     with ServerProcess(tmp_path / "new") as new, InlineClient(new) as client:
         user = "ACL SETUSER ann on >pw ~* +@read +@write -@dangerous"  # includes JSON and search
         assert client.pipeline("SET a 1", user) == [b"OK", b"OK"]
     old = ServerProcess(tmp_path / "old")
-    old.source = unpack("0.3.0", tmp_path / "release")
+    old.source = unpack(release, tmp_path / "release")
     with old:
         restore_into(old, "--from-dir", new.directory)
         with InlineClient(old, "ann pw") as client:
