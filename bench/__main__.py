@@ -28,24 +28,19 @@ from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
-from bench.containers import containers
 from bench.cpu.scenarios import CONTROL, CPU
 from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
-from bench.faults.pauses import FAULTS
 from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.http_api.request_rate import request_rate
+from bench.idle import idle
 from bench.json_documents import json_documents
 from bench.large import huge_commands
-from bench.long_runs import LONG_RUNS
-from bench.lua.scenario import scripts
 from bench.production import production
-from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
-from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.search import search, search_vectors
 from bench.small_values import small_values
@@ -68,7 +63,6 @@ SCENARIOS = {
     **CPU,
     **ONE_NODE,
     "elements": elements,
-    "containers": containers,
     "small-values": small_values,
     "field-expiry": field_expiry,
     "json": json_documents,
@@ -85,12 +79,8 @@ SCENARIOS = {
     "split": split,
     "cache-rates": cache_rates,
     "huge-commands": huge_commands,
-    "scripts": scripts,
     "production": production,
     "cluster": cluster,
-    "one-server": replicated,
-    "growing": growing,
-    "twenty-nodes": twenty_nodes,
     "write-scaling": write_scaling,
     "fixtures": fixtures,
     "backup": backup,
@@ -98,8 +88,7 @@ SCENARIOS = {
     "migration": migration,
     "large-migration": large_migration,
     "lost-writes": lost_writes,
-    **FAULTS,
-    **LONG_RUNS,
+    "idle": idle,
 }
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -265,9 +254,8 @@ def main() -> int:
         help="shorten application runs: each server takes its snapshot after this share of "
         "128 MiB of log (the peers: 64 MiB), such as 0.25",
     )
-    parser.add_argument("--faults", type=int, default=50, help="number of faults of each kind")
     parser.add_argument(
-        "--minutes", type=float, default=10, help="duration of each long cluster run"
+        "--minutes", type=float, default=10, help="longest duration of an application run"
     )
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
     parser.add_argument(
@@ -295,7 +283,7 @@ def main() -> int:
             builds.append(Build(BASELINE, arguments.baseline, False))
         bench = Bench(
             builds, etcd, Path(scratch),
-            arguments.rounds, arguments.seconds or DEFAULT_SECONDS, arguments.faults,
+            arguments.rounds, arguments.seconds or DEFAULT_SECONDS,
             arguments.minutes, random.Random(arguments.seed), _log_progress,
             arguments.workloads, until_snapshot=arguments.seconds is None,
             log_share=arguments.log_share, keys=arguments.keys, clients=arguments.clients,

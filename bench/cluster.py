@@ -23,12 +23,12 @@ from bench.harness.processes import Build
 from bench.harness.redis_nodes import RedisClusterNodes, RedisNodes
 from bench.harness.three_nodes import (
     EtcdNodes,
+    ReplicatedNodes,
     RespkvNodes,
     RespNodes,
     cluster_directory,
     running_nodes,
 )
-from bench.replicated import ReplicatedNodes
 from bench.report import ETCD, REDIS, Figure
 
 PIPELINE = 16

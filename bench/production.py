@@ -11,7 +11,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client, fill
 from bench.harness.driver import Run, drive, driver_command_line
 from bench.harness.processes import Build, Server, running
-from bench.lua.calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
+from bench.harness.script_calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
 from bench.report import Figure
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port

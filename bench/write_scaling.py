@@ -21,8 +21,7 @@ from pathlib import Path
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build
-from bench.harness.three_nodes import RespkvNodes, cluster_directory, running_nodes
-from bench.replicated import ReplicatedNodes
+from bench.harness.three_nodes import ReplicatedNodes, RespkvNodes, cluster_directory, running_nodes
 from bench.report import Figure
 from respkv.keyspace.slots import slot_of
 from respkv.system import system

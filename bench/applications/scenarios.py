@@ -14,8 +14,13 @@ from bench.harness.bench import Bench
 from bench.harness.one_node import OneNode
 from bench.harness.processes import Build
 from bench.harness.redis_nodes import RedisClusterNodes, RedisNodes
-from bench.harness.three_nodes import RespkvNodes, RespNodes, cluster_directory, running_nodes
-from bench.replicated import ReplicatedNodes
+from bench.harness.three_nodes import (
+    ReplicatedNodes,
+    RespkvNodes,
+    RespNodes,
+    cluster_directory,
+    running_nodes,
+)
 from bench.report import Figure
 
 WORKLOAD_NAMES = [*(workload.name for workload in WORKLOADS), *PROGRAMS]

@@ -39,7 +39,7 @@ def main() -> None:
     builds = [Build(COMPILED, arguments.respkv, False), Build(VALKEY, arguments.peer, True)]
     with tempfile.TemporaryDirectory(prefix="respkv-bench-") as scratch:
         bench = Bench(
-            builds, None, Path(scratch), arguments.rounds, 0, 0, 0, random.Random(), lambda _: None
+            builds, None, Path(scratch), arguments.rounds, 0, 0, random.Random(), lambda _: None
         )
         figures = cliffs(bench, cases)
     print(f"{'ratio':>6} {'respkv, µs':>11} {'peer, µs':>10}  case")

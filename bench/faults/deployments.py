@@ -6,8 +6,7 @@ from pathlib import Path
 from bench.harness.client import Client
 from bench.harness.processes import Build
 from bench.harness.redis_nodes import RedisNodes
-from bench.harness.three_nodes import NODES, Node
-from bench.replicated import ReplicatedNodes
+from bench.harness.three_nodes import NODES, Node, ReplicatedNodes
 from tests.harness.fault_proxy import FaultProxy
 
 # What the manual of Sentinel recommends against lost writes

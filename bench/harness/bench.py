@@ -16,9 +16,8 @@ class Bench:
     etcd: str | None  # path of the program; None to skip etcd
     scratch: Path
     rounds: int
-    seconds: float  # duration of each cluster or script measurement
-    faults: int  # number of faults of each kind
-    minutes: float  # duration of each long run
+    seconds: float  # duration of each measurement
+    minutes: float  # longest duration of an application run
     rng: random.Random
     say: Callable[[str], None]
     workloads: Collection[str] = ()  # names of the application workloads; empty for all

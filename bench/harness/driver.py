@@ -1,7 +1,6 @@
 """Runs redis-benchmark as the load generator, and records its results and the CPU usage."""
 
 import csv
-import math
 import os
 import subprocess
 import time
@@ -9,7 +8,6 @@ import time
 from bench.harness.processes import Server, die_with_parent
 
 DRIVER = "redis-benchmark"
-TRIAL_REQUESTS = 2_000  # a trial run of this size estimates the request rate
 
 
 class DriverProcess:
@@ -92,11 +90,3 @@ def drive(server: Server, options: list[str], requests: int, *command: str) -> R
         name: float(value) for name, value in zip(names, values, strict=True) if name != "test"
     }
     return Run(figures, elapsed, driver_cpu, server_cpu, requests)
-
-
-def drive_for(server: Server, options: list[str], seconds: float, *command: str) -> Run:
-    """Run redis-benchmark for about `seconds`, at a request count estimated by a trial run."""
-    trial = drive(server, options, TRIAL_REQUESTS, *command)
-    # A run too short for redis-benchmark's clock has an infinite rate.
-    requests = trial.rps * seconds if math.isfinite(trial.rps) else 0.0
-    return drive(server, options, max(TRIAL_REQUESTS, int(requests)), *command)

@@ -183,6 +183,44 @@ def _leaders(text: str) -> list[int]:
     return found
 
 
+class ReplicatedNodes(RespkvNodes):
+    """Three nodes of one build in replicated mode."""
+
+    def __init__(self, build: Build, home: Path) -> None:
+        super().__init__(build, home, "--cluster-enabled", "no")
+
+    def leader(self) -> Node | None:
+        """Return the leader; None if there is none, the nodes disagree, or one is loading."""
+        ports = set()
+        for node in self.nodes:
+            if node.process.poll() is not None:
+                continue
+            try:
+                with Client(node.port) as client:
+                    if client.info("loading") != "0":
+                        return None
+                    is_leader = client.info("role") == "master"
+                    ports.add(node.port if is_leader else int(client.info("master_port")))
+            except (OSError, RuntimeError):
+                return None
+        found = [node for node in self.nodes if ports == {node.port}]
+        return found[0] if found else None
+
+    def is_ready(self) -> bool:
+        """Return whether all running nodes agree on a leader."""
+        return self.leader() is not None
+
+    def slot_leaders(self) -> list[int]:
+        """Return the leader's port for each slot."""
+        return [self.leader_and_followers()[0].port] * SLOTS
+
+    def leader_and_followers(self) -> tuple[Node, list[Node]]:
+        """Return the leader and the followers, once the nodes agree."""
+        while (leader := self.leader()) is None:
+            self.wait_ready()
+        return leader, [node for node in self.nodes if node is not leader]
+
+
 class EtcdNodes(Nodes):
     """An etcd cluster with default settings."""
 

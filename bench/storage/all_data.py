@@ -9,8 +9,7 @@ from pathlib import Path
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, MeasuredProcess
-from bench.harness.three_nodes import Node, cluster_directory, running_nodes
-from bench.replicated import ReplicatedNodes
+from bench.harness.three_nodes import Node, ReplicatedNodes, cluster_directory, running_nodes
 from bench.report import Figure
 from bench.storage.loads import MIX, in_order, send, template
 from bench.storage.meters import MB, Figures, peak_of

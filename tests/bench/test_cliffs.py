@@ -36,7 +36,7 @@ def test_every_case_runs_without_an_error_reply(
 ) -> None:
     monkeypatch.setattr("bench.cliffs.scenario.SAMPLES_MAX", 2)
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
-    bench = Bench([build], None, tmp_path, 1, 0, 0, 0, random.Random(1), print)
+    bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
     figures = cliffs(bench, [dataclasses.replace(case, sizes=(10,)) for case in CASES])
     assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(CASES)
 
@@ -47,6 +47,6 @@ def test_every_case_runs_on_at_least_one_peer(
 ) -> None:
     monkeypatch.setattr("bench.cliffs.scenario.SAMPLES_MAX", 1)
     builds = [Build(name, peer_server(name), True) for name in CONDA_PEERS]
-    bench = Bench(builds, None, tmp_path, 1, 0, 0, 0, random.Random(1), print)
+    bench = Bench(builds, None, tmp_path, 1, 0, 0, random.Random(1), print)
     figures = cliffs(bench, [dataclasses.replace(case, sizes=(10,)) for case in CASES])
     assert {len(figure.rounds) for figure in figures} == {1, 2}

@@ -19,7 +19,7 @@ from bench.report import table
 @pytest.fixture
 def bench(tmp_path: Path) -> Bench:
     builds = [Build("new", str(Path(sys.executable).with_name("respkv")), False)]
-    return Bench(builds, None, tmp_path, 1, 0, 0, 0, random.Random(1), print, bursts=2)
+    return Bench(builds, None, tmp_path, 1, 0, 0, random.Random(1), print, bursts=2)
 
 
 def test_the_fixed_cost_of_a_turn_ignores_a_disturbed_burst() -> None:

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.reference
 @pytest.mark.parametrize("scenario", [many_keys, overwrites, cold_data])
 def test_each_figure_is_measured(tmp_path: Path, scenario: Callable[[Bench], list[Figure]]) -> None:
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
-    bench = Bench([build], None, tmp_path, 1, 0.1, 0, 0, random.Random(1), print, keys=[1_100])
+    bench = Bench([build], None, tmp_path, 1, 0.1, 0, random.Random(1), print, keys=[1_100])
     figures = scenario(bench)
     assert figures
     for figure in figures:

@@ -4,9 +4,10 @@ import hashlib
 from dataclasses import dataclass
 
 KEYS = 10_000
+KEY = "key:__rand_int__"  # These are the keys that `client.fill` sets.
 VALUE = "x" * 64
 RANDOM = ["-r", str(KEYS)]  # the range of __rand_int__
-EVAL, EVALSHA, FCALL = "EVAL", "EVALSHA", "FCALL"
+EVALSHA, FCALL = "EVALSHA", "FCALL"
 
 
 @dataclass(frozen=True)
@@ -29,20 +30,16 @@ class Call:
         function = f"function(KEYS, ARGV) {self.script} end"
         return f"#!lua name={self.name}\nredis.register_function('{self.name}', {function})"
 
-    def plain(self, tag: str = "key") -> list[str]:
+    def plain(self) -> list[str]:
         """Return the plain command, on a random key."""
-        return [self.name, _key(tag), *self.arguments]
+        return [self.name, KEY, *self.arguments]
 
-    def scripted(self, form: str, tag: str = "key") -> list[str]:
-        """Return EVAL, EVALSHA or FCALL of the script."""
+    def scripted(self, form: str) -> list[str]:
+        """Return EVALSHA or FCALL of the script."""
         digest = hashlib.sha1(self.script.encode()).hexdigest()
-        target = {EVAL: self.script, EVALSHA: digest, FCALL: self.name}[form]
-        return [form, target, "1", _key(tag), *self.arguments]
+        target = {EVALSHA: digest, FCALL: self.name}[form]
+        return [form, target, "1", KEY, *self.arguments]
 
 
 GET = Call("GET")
 SET = Call("SET", (VALUE,))
-
-
-def _key(tag: str) -> str:
-    return f"{tag}:__rand_int__"  # with the tag "key", the keys that `client.fill` sets

@@ -1,1 +1,0 @@
-"""Benchmarks of Lua scripts: CPU per call, cost on followers, and delay to other clients."""
