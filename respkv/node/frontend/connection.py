@@ -52,7 +52,10 @@ PIECES_MAX: Final = 64
 
 
 class Connection(Dispatcher):
-    """A client's socket. Implements `asyncio.Protocol` by duck typing, on top of its session."""
+    """A client's socket. Implements `asyncio.Protocol` by duck typing, on top of its session.
+
+    `Session` documents the methods that it declares.
+    """
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -196,7 +199,6 @@ class Connection(Dispatcher):
             self.end_prefetch()
 
     def end_prefetch(self) -> None:
-        """Run the requests that wait for cold records, if there are any."""
         runs, self._prefetching = self._prefetching, None
         if runs is None:
             return
@@ -253,7 +255,6 @@ class Connection(Dispatcher):
             self._close_after_replies()
 
     def wait(self) -> None:
-        """Suspend the client's next requests, and the handling of its EOF, until `resume`."""
         self._suspend(DEFERRED)
 
     def _suspend(self, state: int) -> None:
@@ -263,16 +264,11 @@ class Connection(Dispatcher):
             self._state = state
 
     def block_when_answered(self, call: Callable[[], None]) -> None:
-        """Suspend the next requests, and invoke `call` once all earlier ones are answered.
-
-        `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
-        """
         self._suspend(BLOCKED)
         self._when_answered = call
         self._check_answered()
 
     def resume(self) -> None:
-        """Run the suspended requests, until one of them suspends the connection again."""
         waiting, self._waiting = self._waiting, None
         self._state = RUNNING
         if waiting is None or self.closing:
@@ -295,7 +291,6 @@ class Connection(Dispatcher):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether requests are suspended until `resume`."""
         return self._waiting is not None
 
     @property
@@ -311,12 +306,10 @@ class Connection(Dispatcher):
 
     @property
     def is_answered(self) -> bool:
-        """Whether every command has been answered, and no streamed reply is outstanding."""
         is_held = self._holds > 0 or self.awaited_message != 0
         return not (is_held or self._streamed.is_pending) and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
-        """Return the requests that wait for `resume`, or None if none are suspended."""
         return self._waiting
 
     def eof_received(self) -> bool:
@@ -445,7 +438,6 @@ class Connection(Dispatcher):
         self.release_output(self._ordered_message)
 
     def release_output(self, message: int) -> None:
-        """Send the output that was withheld until the leader had ordered this message."""
         self._ordered_message = max(self._ordered_message, message)
         if self.awaited_message <= message:
             self.awaited_message = 0
@@ -475,7 +467,6 @@ class Connection(Dispatcher):
 
     @property
     def output_limit(self) -> BufferLimit:
-        """The client-output-buffer-limit of this client's class: normal or pubsub."""
         node = self.node
         return node.output_limit if self.subscriptions is None else node.subscriber_limit
 
@@ -489,7 +480,6 @@ class Connection(Dispatcher):
         self.node.long_replies.add(self)
 
     def send_some(self) -> bool:
-        """Send one slice of the streamed reply. Return whether more can be sent at once."""
         streamed = self._streamed
         long = streamed.current
         if long is None or self._transport.is_closing():
@@ -526,7 +516,6 @@ class Connection(Dispatcher):
             self.resume()
 
     def check_output(self) -> None:
-        """Close the client if its output buffer exceeds client-output-buffer-limit."""
         limit = self.output_limit
         size = self.output_bytes()
         if size:
@@ -543,7 +532,6 @@ class Connection(Dispatcher):
             self.abort()
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
-        """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
         self.wait()
         self._when_answered = partial(self._call_and_resume, call)
         self._check_answered()
@@ -568,7 +556,6 @@ class Connection(Dispatcher):
             self.close_now()
 
     def quit(self) -> None:
-        """Close once all earlier commands have been answered."""
         self._close_after_replies()
 
     def _close_after_replies(self) -> None:
@@ -589,7 +576,6 @@ class Connection(Dispatcher):
         self.node.call_soon(lambda: self.node.close_if_answered(self))
 
     def close_now(self) -> None:
-        """Send the replies that are ready, then close."""
         self.send_replies()
         self.release_output(self.awaited_message)
         self.closing = True
@@ -597,26 +583,21 @@ class Connection(Dispatcher):
         self._transport.close()
 
     def abort(self) -> None:
-        """Close at once, and discard unsent output."""
         self.closing = True
         self.node.end_blocking(self)
         self._transport.abort()
 
     def fd(self) -> int:
-        """Return the socket's file descriptor, or -1 if it is closed."""
         connected = self._transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
 
     def watched_keys(self) -> set[tuple[int, bytes]]:
-        """Return the database and name of each key that the client watches."""
         return {(watched[0], watched[1]) for watched in self.multi.watches}
 
     def input_bytes(self) -> int:
-        """Return the size of the input that is not parsed yet."""
         return self._parser.buffered_bytes + self._backlog.size
 
     def output_bytes(self) -> int:
-        """Return the size of the unsent output. A streamed reply's share is an estimate."""
         waiting = int(self._transport.get_write_buffer_size())
         long = self._streamed.current
         return waiting if long is None else waiting + long.bytes_left
@@ -625,7 +606,6 @@ class Connection(Dispatcher):
 
     @property
     def endpoint(self) -> ClientEndpoint:
-        """The endpoint that the client connected to, which selects the advertised addresses."""
         if self.is_unix:
             return ClientEndpoint("127.0.0.1")
         host, _, port = self.local.rpartition(":")
@@ -633,7 +613,6 @@ class Connection(Dispatcher):
         return ClientEndpoint(host, listener, self.is_tls)
 
     def wait_with(self, argvs: list[Argv]) -> None:
-        """Suspend the connection, and run these requests first on `resume`."""
         self.wait()
         waiting = self._waiting
         if waiting is not None and argvs:
@@ -641,13 +620,11 @@ class Connection(Dispatcher):
             self._is_deferred = True
 
     def push(self, message: bytes) -> None:
-        """Send an out-of-band message, such as a pub/sub message or an invalidation."""
         if not self.replies:
             self.node.runtime.replies_ready(self)
         self.replies.append(message)
 
     def authenticate(self) -> None:
-        """Mark the client as authenticated."""
         self.authenticated = True
         self._parser.authenticated = True
 

@@ -473,16 +473,13 @@ class Dispatcher(Session):
         self.db = database_number(argv, self.node.config["databases"])
 
     def set_tracking(self, state: ClientTracking | None) -> None:
-        """Set the client's CLIENT TRACKING options. None turns tracking off."""
         self.tracking = state
         self._as_user.clear()  # it has wrappers of the old options' commands
 
     def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
-        """Enter subscriber mode, or leave it if `subscriptions` is None."""
         self.subscriptions = subscriptions
 
     def switch_user(self, principal: Principal, user: User) -> None:
-        """Run later commands as this user, with its permissions."""
         self.user_name = name = principal.name
         self._next_principal = principal
         self._conditional_principal = Principal(name, principal.version, True)
