@@ -1,8 +1,6 @@
-"""Fast parsing of short decimal integers, with one implementation per build."""
+"""Fast parsing of short decimal integers."""
 
 from typing import TYPE_CHECKING, Final
-
-from respkv.buffers import COMPILED
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -14,8 +12,6 @@ def short_number(digits: bytes) -> int:
     """Parse 1 to 18 decimal digits; return -1 for any other input."""
     if not 0 < len(digits) <= DIGITS_MAX:
         return -1
-    if not COMPILED:
-        return int(digits) if digits.isdigit() else -1
     number: i64 = 0
     at: i64 = 0
     while at < len(digits):

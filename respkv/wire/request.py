@@ -3,15 +3,13 @@
 A pipelined SET takes 122 ns in the compiled build. Interpreted, it takes 340 ns if the commands
 have the same shape, and 690 otherwise. hiredis takes 126 ns, but it returns no offsets, so
 re-encoding each command for the log would take 300 ns more. It also has no limits and accepts reply
-types as requests, so it parses only input that `hiredis_fast_path.py` has checked. Error messages
-and limits are those of redis-server 7.0 (networking.c).
+types as requests. Error messages and limits are those of redis-server 7.0 (networking.c).
 """
 
 from typing import Final
 
 from respkv.buffers import COMPILED
 from respkv.errors import BadSyntax, ProtocolError
-from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, parse_with_hiredis
 from respkv.wire.inline import INLINE_BYTES_MAX, parse_inline, split_inline
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.scan import parse_by_scanning
@@ -75,8 +73,6 @@ class RequestParser:
                 consumed = parse_inline(data, runs)
             elif COMPILED:
                 consumed = parse_by_scanning(data, runs)
-            elif len(data) >= PIPELINE_BYTES_MIN and parse_with_hiredis(data, runs):
-                return runs
             else:
                 consumed = parse_by_splitting(data, runs)
         if consumed < len(data):

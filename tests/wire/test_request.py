@@ -9,7 +9,6 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from respkv.wire import request, scan, split
-from respkv.wire.hiredis_fast_path import parse_with_hiredis
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run, encode_command
 from respkv.wire.scan import parse_by_scanning
@@ -60,40 +59,6 @@ def test_fast_paths_of_both_builds_accept_only_what_the_slow_path_accepts(data: 
         assert b"".join(raw for _, raw in runs) == data[:taken]
         found = [argv for argvs, _ in runs for argv in argvs]
         assert found == slow_path.commands[: len(found)]
-
-
-GET = b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
-
-
-@given(st.lists(st.sampled_from([
-    GET, GET, GET, b"*2\r\n$3\r\nGET\r\n$", b"2\r\n$b\r\n", b"1\r\naxx", b"-1\r\n", b"9\r\n", b"01\r\na\r\n",
-    b"0\r\n\r\n", b"+a\r\n", b":1\r\n", b"%1\r\n~0\r\n:1\r\n", b"*2\r\n$3\r\nSET\r\n$1\r\na\r\n", b"\r\n", b"_\r\n",
-    b"*2\r\n$3\r\nGET\r\n+a\r\n", b"*2\r\n+GET\r\n$1\r\na\r\n", b"*1\r\n", b"PING\r\n",
-]), min_size=1, max_size=9).map(b"".join))  # fmt: skip
-@example(GET * 9)
-@example(GET + b"+a\r\n")
-@example(GET + b"*2\r\n$3\r\nGET\r\n$-1\r\n")
-@example(GET + b"*2\r\n$3\r\nGET\r\n$9\r\na\r\n" + GET)
-@example(b"*2\r\n$:\r\n" + b"x" * 10 + b"\r\n$1\r\na\r\n")
-def test_hiredis_accepts_only_what_the_slow_path_accepts(data: bytes) -> None:
-    """Uses pipelines of GETs; a partial parse in hiredis must not leak into the next pipeline."""
-    slow_path = Parsed([data[at : at + 1] for at in range(len(data))])
-    runs: list[Run] = []
-    if data[:1] == b"*" and parse_with_hiredis(data, runs):
-        assert slow_path.outcome() == (runs[0][0], data, None, 0)
-        assert len(runs) == 1
-    else:
-        assert runs == []
-    assert parse_with_hiredis(GET, runs)
-    assert runs[-1] == ([[b"GET", b"a"]], GET)
-
-
-@pytest.mark.parametrize("kind", [b"*", b"~", b">", b"|"])
-def test_huge_arrays_are_not_passed_to_hiredis(kind: bytes) -> None:
-    """hiredis would allocate them, which takes 10 s."""
-    huge = kind + b"1000000000\r\n"
-    for data in (GET + huge + GET, GET * 20 + huge, b"*2\r\n$3\r\nGET\r\n" + huge):
-        assert not parse_with_hiredis(data, [])
 
 
 @given(st.lists(st.binary(max_size=30), min_size=1, max_size=40), cuts)
