@@ -12,22 +12,17 @@ from zlib import crc32
 from librt.vecs import vec
 from mypy_extensions import i64, u64
 
-from respkv.buffers import COMPILED
-
 COUNTERS: Final = 4_096  # WATCH buckets: a collision costs a spurious nil, never a lost update
 COUNTER_MASK: Final = COUNTERS - 1
 SHORT_MAX: Final = 48  # bytes of a key
 
 
-def count_keys(
-    counters: vec[u64], keys: list[bytes], dbs: tuple[int, ...], sums_terms: bool = COMPILED
-) -> None:
+def count_keys(counters: vec[u64], keys: list[bytes], dbs: tuple[int, ...]) -> None:
     """Bump the counter of each key in each of the databases."""
-    if sums_terms:
-        keys = _count_short_keys(counters, keys, [_counters_of_zeros(db) for db in dbs])
+    long_keys = _count_short_keys(counters, keys, [_counters_of_zeros(db) for db in dbs])
     for db in dbs:
         seed = crc32(b"%d" % db)
-        for key in keys:
+        for key in long_keys:
             counters[crc32(key, seed) & COUNTER_MASK] += 1
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from librt.strings import read_u32_le
 
-from respkv.buffers import COMPILED, concatenate
+from respkv.buffers import concatenate
 from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
 from respkv.storage.word_array import (
     TOUCHED_AT_ONCE,
@@ -204,7 +204,7 @@ class Table:
         self._mask = (1 << self.count.bit_length()) - 1
         flagged: list[int] = []
         for position in range(start, end):
-            if COMPILED and position % TOUCHED_AT_ONCE == 0:
+            if position % TOUCHED_AT_ONCE == 0:
                 self._touch_buckets(position)
             word = self.rows.get(ROW_WORDS * position + HASH)
             if rehashes:
@@ -292,7 +292,7 @@ class Table:
 
     def _split(self) -> None:
         bucket = self._buckets & self._mask >> 1
-        if COMPILED and bucket % TOUCHED_AT_ONCE == 0:
+        if bucket % TOUCHED_AT_ONCE == 0:
             self._touch_chains(bucket)
         self._buckets += 1
         if self._buckets > self._mask:

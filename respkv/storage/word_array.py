@@ -6,8 +6,6 @@ from typing import Final
 from librt.vecs import vec
 from mypy_extensions import i64, u32
 
-from respkv.buffers import COMPILED
-
 PAGE_BITS: Final = 10
 PAGE_WORDS: Final = 1 << PAGE_BITS
 PAGE_BYTES: Final = 4 * PAGE_WORDS
@@ -54,12 +52,6 @@ class WordArray:
 
     def get(self, index: i64) -> i64:
         """Return a word; 0 if it was never set."""
-        if not COMPILED:
-            try:
-                word: int = self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK]
-            except IndexError:
-                return 0
-            return word
         number: int = index >> BLOCK_BITS
         if number >= len(self._blocks):
             return 0
@@ -71,9 +63,8 @@ class WordArray:
     def touch(self, indexes: list[int]) -> i64:
         """Bring some words into the CPU's cache. This loop is so short that its misses overlap."""
         total: i64 = 0  # returned, or the compiler would drop the reads
-        if COMPILED:
-            for index in indexes:
-                total += self.get(index)
+        for index in indexes:
+            total += self.get(index)
         return total
 
     def set(self, index: i64, word: i64) -> None:
@@ -90,12 +81,6 @@ class WordArray:
 
     def set_unsaved(self, index: i64, word: i64) -> None:
         """Replace a word whose value in checkpoints does not matter."""
-        if not COMPILED:
-            try:
-                self._blocks[index >> BLOCK_BITS][index & BLOCK_MASK] = int(word)
-            except IndexError:
-                self._allocate(index >> PAGE_BITS)[index & BLOCK_MASK] = int(word)
-            return
         number: int = index >> BLOCK_BITS
         if number >= len(self._blocks) or index & BLOCK_MASK >= len(self._blocks[number]):
             self._allocate(index >> PAGE_BITS)

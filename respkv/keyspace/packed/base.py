@@ -3,17 +3,14 @@
     count u8, two bytes for the type, size u8 of each item, (score f64 of each item), the items
 
 Items are in the order of the type's dump, which differs only in its header and in 4-byte sizes.
-Record files store these bytes, so the layout is a disk format.
+Record files store these bytes, so the layout is a disk format. Compiled, the loops are faster
+than `max`, `sum` and `map`.
 """
 
-from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
 from librt.strings import BytesWriter
 
-from respkv.buffers import (
-    COMPILED,  # compiled loops are faster than builtins
-)
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
 
@@ -97,8 +94,6 @@ def header(count: int, second: int, third: int) -> bytes:
 
 def sizes_of(items: list[bytes]) -> bytes:
     """Return one byte for each of these short items: its size."""
-    if not COMPILED:
-        return bytes(map(len, items))
     sizes = BytesWriter()
     for item in items:
         sizes.append(len(item))
@@ -107,8 +102,6 @@ def sizes_of(items: list[bytes]) -> bytes:
 
 def largest(sizes: bytes) -> int:
     """Return the largest of some bytes; there must be one."""
-    if not COMPILED:
-        return max(sizes)
     found = 0
     for number in range(len(sizes)):
         found = max(found, sizes[number])
@@ -117,8 +110,6 @@ def largest(sizes: bytes) -> int:
 
 def total_size(data: bytes, count: int) -> int:
     """Return the size of the first `count` items."""
-    if not COMPILED:
-        return sum(data[HEADER_BYTES : HEADER_BYTES + count])
     total: i64 = 0
     at: i64 = HEADER_BYTES
     end: i64 = HEADER_BYTES + count
@@ -144,10 +135,6 @@ def position_of(data: bytes, start: int, item: bytes) -> int:
 def split(data: bytes, start: int, first: int, count: int) -> list[bytes]:
     """Return `count` items from position `first`, which begins at offset `start`."""
     at = HEADER_BYTES + first
-    if not COMPILED:
-        source = BytesIO(data)  # copies nothing, and splits in a third of the time of slicing
-        source.seek(start)
-        return list(map(source.read, data[at : at + count]))
     items = [b""] * count
     for number in range(count):
         end = start + data[at + number]

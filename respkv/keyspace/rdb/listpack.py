@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING, Final
 
-from respkv.buffers import COMPILED
 from respkv.errors import BadDataFormat
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
@@ -10,8 +9,8 @@ from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
-# Up to this length, copying a string byte by byte is faster than assigning a slice.
-_COPIED_SINGLY_MAX: Final = 63 if COMPILED else 4
+# Up to this length, compiled code copies a string byte by byte faster than it assigns a slice.
+_COPIED_SINGLY_MAX: Final = 63
 _HEADER_BYTES: Final = 6  # total bytes (u32) and number of elements (u16)
 _COUNT_UNKNOWN: Final = 0xFFFF
 _INTEGER_BYTES: Final = {0xF1: 2, 0xF2: 3, 0xF3: 4, 0xF4: 8}

@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING, Final
 
-from respkv.buffers import COMPILED
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import copy_bytes
 
@@ -55,7 +54,7 @@ def decompress(packed: bytes, size: int) -> bytes:
 def _repeat(out: bytearray, start: "i64", at: "i64", length: "i64") -> None:
     """Copy earlier output to `at`. A copy that overlaps its own output repeats a pattern."""
     end = at + length
-    if COMPILED and length < 64:  # faster than slices
+    if length < 64:  # Compiled, this loop is faster than slices.
         while at < end:
             out[at] = out[start]
             at += 1

@@ -2,8 +2,6 @@
 
 from typing import TYPE_CHECKING, Final
 
-from respkv.buffers import COMPILED
-
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
@@ -25,7 +23,7 @@ def integer_in(data: bytes, start: "i64", end: "i64") -> int:
     size = end - start
     if size > _TEXT_BYTES_MAX:
         return NOT_INTEGER
-    if COMPILED and size <= _DIGITS_MAX and (data[start] > 0x30 or size == 1):
+    if size <= _DIGITS_MAX and (data[start] > 0x30 or size == 1):
         total: i64 = 0
         while start < end:
             digit: i64 = data[start]
