@@ -1,6 +1,10 @@
-"""The child process that reads one checkpoint, and prints its digest or else what went wrong.
+"""The child process that reads one checkpoint, for a snapshot file or for an RDB file.
 
-python -m respkv.node.export_child SERVER_PID DIR SNAPSHOT_NAME TARGET
+python -m respkv.node.export_child SERVER_PID DIR snapshot SNAPSHOT_NAME TARGET
+python -m respkv.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|functions > FILE
+
+The first mode prints the checkpoint's digest, or else what went wrong. The second serves
+`redis-cli --rdb`: its FILE must be readable too, and it reports errors on standard error.
 """
 
 import signal
@@ -17,10 +21,12 @@ import os
 import sys
 from typing import NoReturn
 
+from respkv.keyspace.cache.backing import Backing
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName
 from respkv.replica.snapshots.export import DAMAGED_STATUS, exporting
+from respkv.steps import complete
 from respkv.storage.damage import RecordDamaged, damage_in
 from respkv.storage.volume import FileSet, Volume
 
@@ -28,16 +34,22 @@ DIGEST_NICENESS = 10  # nothing waits for a digest alone
 CHECKED_BYTES = 1 << 20  # between two checks that the server is alive
 
 
-def main(server: str, directory: str, name: str, target: str) -> NoReturn:
-    """Run `exporting`. Exit once the server is gone: the directory then belongs to the next."""
+def main(server: str, directory: str, mode: str, name: str, argument: str) -> NoReturn:
+    """Run one mode. Exit once the server is gone: the directory then belongs to the next."""
     gc.disable()
     system.volunteer_for_oom_kill()  # the server survives the loss of this process
+    if mode == "rdb":
+        _write_rdb(int(server), directory, SnapshotName(name), argument)
+    else:
+        _write_snapshot(int(server), directory, SnapshotName(name), argument)
+
+
+def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target: str) -> NoReturn:
     if not target:
         system.lower_priority(DIGEST_NICENESS)
-    state = SnapshotName(name)
     work = exporting(FileSet(Volume(RealFileSystem(), directory), state.partition), state, target)
     try:
-        while system.has_parent(int(server)):
+        while system.has_parent(server_pid):
             size = 0
             while size < CHECKED_BYTES and isinstance(step := next(work), int):
                 size += step
@@ -52,6 +64,28 @@ def main(server: str, directory: str, name: str, target: str) -> NoReturn:
     except MemoryError:
         _exit(1, "its process ran out of memory")
     os._exit(1)
+
+
+def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: str) -> NoReturn:
+    # These imports would nearly double the start of the other mode, which runs far more often.
+    import respkv.commands  # noqa: F401 - registers the value types
+    from respkv.keyspace.snapshots.rdb_writer import REDIS, RdbWriter
+    from respkv.replica.snapshots.saved_states import loading_state
+
+    try:
+        backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
+        keyspace = complete(loading_state(backing, state, 1))
+        with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
+            writer = RdbWriter(file, REDIS)
+            writer.add_libraries(keyspace)
+            if content == "keys":
+                for _ in writer.adding_keys(keyspace, keyspace.now_ms, keyspace.clock_offset_ms):
+                    if not system.has_parent(server_pid):
+                        os._exit(1)
+            writer.finish()
+    except (LogDamaged, OSError) as error:
+        sys.exit(f"the RDB file for a client failed: {error}")
+    os._exit(0)  # An orderly exit would free each key.
 
 
 def _exit(status: int, output: str) -> NoReturn:

@@ -3,15 +3,13 @@
 import asyncio
 import logging
 import os
-import subprocess
 import tempfile
 from collections.abc import Callable
 from typing import IO, Final
 
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
-from respkv.own_modules import run_module
-from respkv.system import system
+from respkv.node.runtime.export_process import result_of, start_export_child
 
 logger = logging.getLogger("respkv")
 
@@ -60,21 +58,11 @@ async def _convert(session: Connection, file: IO[bytes]) -> None:
     saved.pinned.append(state.index)
     saved.file_set.hold(files)  # a running checkpoint may replace the manifest
     try:
-        await _run_child(
-            file, str(session.node.config["dir"]), state.checkpoint, session.rdb_content
-        )
+        arguments = str(session.node.config["dir"]), "rdb", state.checkpoint, session.rdb_content
+        status, _ = await result_of(start_export_child(*arguments, stdout=file))
     finally:
         saved.file_set.release(files)
         saved.unpin(state.index)
-
-
-async def _run_child(file: IO[bytes], *arguments: str) -> None:
-    command = [*run_module("respkv.node.rdb_child"), str(os.getpid()), *arguments]
-    with system.start_child(command, stdin=subprocess.DEVNULL, stdout=file) as process:
-        try:
-            status = await asyncio.to_thread(process.wait)
-        finally:
-            process.kill()  # if the server is shutting down
     if status:
         raise CommandError(
             b"ERR the RDB file could not be written: see the log, or use respkv export"

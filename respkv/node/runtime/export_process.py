@@ -6,6 +6,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable, Coroutine
+from typing import Any
 
 from respkv.log.snapshot import SnapshotName
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
@@ -48,21 +49,28 @@ class ExportProcesses:
 
     async def _run(self, state: SnapshotName, target: str) -> tuple[int, str]:
         directory, began = self._volume.directory, time.monotonic()
-        arguments = str(os.getpid()), directory, state.name, target
-        # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
-        # loop used on Windows cannot start processes.
-        process = system.start_child(
-            [*run_module("respkv.node.export_child"), *arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            pass_fds=system.inherited(self._volume.fs.lock_descriptor(directory)),
-        )
+        lock = system.inherited(self._volume.fs.lock_descriptor(directory))
+        arguments = directory, "snapshot", state.name, target
+        process = start_export_child(*arguments, stdout=subprocess.PIPE, pass_fds=lock)
         self._statistics.process_start_us = int((time.monotonic() - began) * 1e6)
         self._statistics.processes_started += 1
-        try:
-            output, _ = await asyncio.to_thread(process.communicate)
-        except asyncio.CancelledError:
-            process.kill()
-            process.wait()
-            raise
-        return process.returncode, output.decode(errors="replace")
+        return await result_of(process)
+
+
+def start_export_child(*arguments: str, **options: Any) -> "subprocess.Popen[bytes]":
+    """Start `export_child` with the arguments after SERVER_PID, and with options of `Popen`."""
+    command = [*run_module("respkv.node.export_child"), str(os.getpid()), *arguments]
+    # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
+    # loop used on Windows cannot start processes.
+    return system.start_child(command, stdin=subprocess.DEVNULL, **options)
+
+
+async def result_of(process: "subprocess.Popen[bytes]") -> tuple[int, str]:
+    """Return a child's exit status and its piped output. Cancellation kills the child."""
+    try:
+        output, _ = await asyncio.to_thread(process.communicate)
+    except asyncio.CancelledError:
+        process.kill()
+        process.wait()
+        raise
+    return process.returncode, (output or b"").decode(errors="replace")

@@ -1,6 +1,7 @@
-"""The export process exits silently when its server is gone."""
+"""The export process writes its files, and exits silently when its server is gone."""
 
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -8,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.harness.process import ServerProcess
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -27,7 +29,7 @@ def build(
     return subprocess.run(
         [
             sys.executable, "-m", "respkv.node.export_child", str(server_pid), str(directory),
-            checkpoint.name, "snapshot-target",
+            "snapshot", checkpoint.name, "snapshot-target",
         ],
         stdout=output, stderr=subprocess.PIPE, check=False,
     )  # fmt: skip
@@ -56,3 +58,17 @@ def test_the_child_exits_silently_when_its_output_pipe_is_closed(tmp_path: Path)
     finally:
         os.close(writer)
     assert done.stderr == b""
+
+
+def test_sync_sends_the_rdb_file_that_the_child_writes(tmp_path: Path) -> None:
+    with (
+        ServerProcess(directory_with_keys(tmp_path)) as server,
+        socket.create_connection(("127.0.0.1", server.port), WAIT_TIMEOUT_SECONDS) as connection,
+        connection.makefile("rb") as replies,
+    ):
+        connection.sendall(b"REPLCONF rdb-only 1\r\nSYNC\r\n")
+        assert replies.readline() == b"+OK\r\n"
+        header, content = replies.readline(), replies.read()
+    assert header == b"$%d\r\n" % len(content)
+    assert content.startswith(b"REDIS")
+    assert all(b"key:%d" % number in content for number in range(10))
