@@ -10,6 +10,8 @@ import importlib
 import sys
 from pathlib import Path
 
+from tests.tiers.compiled import import_source
+
 # Each module has a `main`, and a docstring whose first line is listed.
 GROUPS = {
     "Simulations": {
@@ -82,6 +84,7 @@ def main() -> int | str | None:
         case ["--list", name] if name in RUNS:
             print(describe(name))
         case [name, *_] if name in RUNS:
+            import_source()
             sys.argv[:2] = [f"python -m tests {name}"]
             return importlib.import_module(RUNS[name]).main()
         case ["--help" | "-h"]:

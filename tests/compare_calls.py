@@ -1,7 +1,7 @@
-"""Sends every command to servers of two builds, and compares their replies.
+"""Sends every command to an interpreted and a compiled server, and compares their replies.
 
-`python -m tests.compare_calls OTHER_PYTHON` replays the calls that tests send to redis-server. It
-fails if replies differ, or if a command has only ever returned errors.
+`python -m tests.compare_calls` replays the calls that tests send to redis-server. It fails if
+replies differ, or if a command has only ever returned errors.
 """
 
 import re
@@ -167,7 +167,7 @@ REFUSALS: Final = (
 class Build:
     """A server of one build, with connections to it."""
 
-    def __init__(self, directory: Path, python: str) -> None:
+    def __init__(self, directory: Path, is_interpreted: bool) -> None:
         directory.mkdir()
         self.path = directory / "respkv.sock"
         file = directory / "respkv.conf"  # CONFIG REWRITE needs one
@@ -175,7 +175,7 @@ class Build:
         users.touch()
         file.write_text(f"unixsocket {self.path}\naclfile {users}\n{OPTIONS}")
         self.process = ServerProcess(directory / "data", program=("respkv", "server", str(file)))
-        self.process.python = python
+        self.process.is_interpreted = is_interpreted
         self.process.start()
         self.server = Server(self.path)
 
@@ -338,23 +338,21 @@ class Findings:
 def main() -> int:
     """Print differing replies and unanswered commands; return 1 if there are any."""
     began = time.monotonic()
-    pythons = (sys.executable, sys.argv[1])
     findings = Findings()
     with tempfile.TemporaryDirectory() as scratch:
         directory = Path(scratch)
         with (
-            closing(Build(directory / "one", pythons[0])) as one,
-            closing(Build(directory / "other", pythons[1])) as other,
+            closing(Build(directory / "one", is_interpreted=True)) as one,
+            closing(Build(directory / "other", is_interpreted=False)) as other,
         ):
             if one.is_compiled() == other.is_compiled():
-                raise SystemExit("both servers are of the same build")
+                raise SystemExit("nothing is compiled here: run python -m tests.tiers.compiled")
             findings.record(data_calls(one.server, other.server))
             findings.record(sessions(one.server, other.server))
             findings.record(node_scripts(one.path, other.path))
             findings.record(other_calls(one, other))
         local_cluster = LocalCluster(directory)
-        for node, python in zip(local_cluster.nodes, (*pythons, pythons[1]), strict=True):
-            node.python = python
+        local_cluster.nodes[0].is_interpreted = True
         with local_cluster:
             findings.record(cluster_calls(local_cluster))
     missing = commands() - findings.answered

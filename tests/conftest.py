@@ -11,8 +11,10 @@ from hypothesis import HealthCheck, settings
 
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
+from tests.tiers.compiled import import_source
 from tests.tiers.fork_server import ForkServers
 
+import_source()
 pytest_plugins = ["pytester", "tests.tiers.plugin"]
 pytest.register_assert_rewrite("tests.commands.comparison")
 prefer_unpacked()

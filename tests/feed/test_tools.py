@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import sys
 from contextlib import contextmanager
 from itertools import islice
 from random import Random
@@ -147,7 +148,7 @@ def test_server_sent_events_resume_without_a_gap(data):
 def following(data, url):
     """Run `respkv export --follow`, and stop it as for a cut-over."""
     words = "-P", "-m", "respkv", "export", "--follow", url, "--force", "--port", str(data.port)
-    with subprocess.Popen([ServerProcess.python, *words], stdout=subprocess.PIPE) as process:
+    with subprocess.Popen([sys.executable, *words], stdout=subprocess.PIPE) as process:
         try:
             assert process.stdout.readline()
             yield

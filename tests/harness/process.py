@@ -98,8 +98,7 @@ class Process:
 class ServerProcess(Process):
     """A `respkv server` process, or another `program`, on a free port."""
 
-    # The variable may name an interpreter that has another build installed.
-    python = os.environ.get("RESPKV_SERVER_PYTHON", sys.executable)
+    is_interpreted = False  # True: it runs the source even in a checkout that has been compiled
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
     fork_servers: Any = None  # under pytest, the `ForkServers` of tests/tiers/fork_server.py
 
@@ -121,19 +120,17 @@ class ServerProcess(Process):
     def launch(self) -> None:
         """Start the process; it may still be loading, or not even listening."""
         source = self.source or Path.cwd()
-        if self.python != sys.executable:  # that interpreter has respkv, but not the test programs
-            source = self.directory.parent
-            with contextlib.suppress(FileExistsError):
-                (source / "tests").symlink_to(Path.cwd() / "tests")
+        variables = {"RESPKV_COMPILED": "no"} if self.is_interpreted else {}
         self._log_from = self.log.stat().st_size if self.log.exists() else 0
         place = "--port", str(self.port), "--dir", str(self.directory)
         arguments, forks = [*self.program, *place, *self.options], self.fork_servers
-        if forks is not None and source == Path.cwd() and forks.can_run(self.program[0]):
+        is_ordinary = source == Path.cwd() and not variables
+        if forks is not None and is_ordinary and forks.can_run(self.program[0]):
             self.process = forks.run(next(self._fork_numbers), arguments, self.log)
             return
         self.spawn(
-            [self.python, "-m", *arguments],
-            env={**os.environ, "PYTHONPATH": str(source)},
+            [sys.executable, "-m", *arguments],
+            env={**os.environ, **variables, "PYTHONPATH": str(source)},
             cwd=source,
             start_new_session=True,
         )

@@ -1,6 +1,7 @@
 """Runs a live `respkv import` as a process. The other tools run through `tests.backup.tools`."""
 
 import json
+import sys
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -9,7 +10,7 @@ from respkv.cluster.info_parser import parse_info
 from respkv.migration.target import deployment
 from respkv.remote.target import Target
 from tests.backup.deployment import Deployment
-from tests.harness.process import Process, ServerProcess
+from tests.harness.process import Process
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.migration.data import content
 
@@ -31,7 +32,7 @@ class LiveImport(Process):
     def launch(self):
         """Start the process without waiting."""
         words = *self._words, "--port", str(self._target.port)
-        self.spawn([ServerProcess.python, "-P", "-m", "respkv", *words])
+        self.spawn([sys.executable, "-P", "-m", "respkv", *words])
 
     def events(self, kind):
         """Return the events of one kind."""

@@ -1,6 +1,5 @@
 """What a server needs and imports for search."""
 
-import sys
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,7 @@ def test_a_node_without_the_extra_keeps_everything_and_names_it(tmp_path):
     hidden.write_text("raise ModuleNotFoundError(\"No module named 'pyroaring'\")")
     (hidden.parent / "respkv").symlink_to(Path("respkv").resolve())
     server = ServerProcess(tmp_path / "data")
-    server.python, server.source = sys.executable, hidden.parent
+    server.source = hidden.parent
     with server:
         with InlineClient(server) as client:
             client.pipeline("HSET doc:a color red", "INFO", "COMMAND DOCS", "FT._LIST")

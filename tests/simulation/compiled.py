@@ -77,7 +77,7 @@ def clone(folder: Path) -> None:
             'not name.startswith(("respkv.", "tests."))',
         ),
         "tests/simulation/__main__.py": ("add_rare_events(", f"{USE_SOURCE}; add_rare_events("),
-        "tests/simulation/__init__.py": ('"""\n', '"""\nimport respkv\n'),
+        "tests/simulation/__init__.py": ("\nimport_source()", ""),
     }
     subprocess.run(["git", "clone", "-q", ROOT, folder], check=True)
     os.chdir(folder)

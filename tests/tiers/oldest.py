@@ -44,7 +44,7 @@ def run_in(environment: Path, options: list[str]) -> int:
     tools = [path for path in sys.path if path.endswith("-packages")]
     (packages / "test_tools.pth").write_text("\n".join([str(ROOT), *tools]))
     variables = os.environ | {"PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}"}
-    variables.pop("RESPKV_SERVER_PYTHON", None)
+    variables["RESPKV_COMPILED"] = "no"
     pytest = [python, "-m", "pytest", "-q", "--tier=default", "-m", "not recent_redis_py"]
     return subprocess.call([*pytest, *options], cwd=ROOT, env=variables)
 

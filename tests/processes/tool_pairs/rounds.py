@@ -7,6 +7,7 @@ import argparse
 import os
 import random
 import subprocess
+import sys
 import tempfile
 import time
 from contextlib import ExitStack, contextmanager
@@ -60,7 +61,7 @@ class Tool(Process):
         (directory / "tmp").mkdir(parents=True)
         super().__init__(directory / "output")
         self.spawn(
-            [ServerProcess.python, "-P", "-m", "respkv", *map(str, words)],
+            [sys.executable, "-P", "-m", "respkv", *map(str, words)],
             preexec_fn=heed_signals,
             env=os.environ | {"TMPDIR": str(directory / "tmp")},
         )
