@@ -19,6 +19,7 @@ NOT_RUN: Final = b"the command was not run"
 NOTHING_CHANGED: Final = b"nothing was changed"
 _PHRASES_OF_0_2: Final = (b"nothing was done", b"nothing of it was done")
 NO_EFFECT_PHRASES: Final = (NOT_EXECUTED, NOT_RUN, NOTHING_CHANGED, *_PHRASES_OF_0_2)
+DISCARDED: Final = b"EXECABORT Transaction discarded because of: "
 
 
 class CommandError(Exception):
@@ -234,9 +235,7 @@ class Discarded(CommandError):
     """EXEC is refused; `reason` is the error that caused it."""
 
     def __init__(self, reason: bytes) -> None:
-        super().__init__(
-            b"EXECABORT Transaction discarded because of: " + reason.removeprefix(b"ERR ")
-        )
+        super().__init__(DISCARDED + reason.removeprefix(b"ERR "))
 
 
 class InvalidDatabase(CommandError):
@@ -365,6 +364,15 @@ class LeadersChanged(CommandError):
 
     default_text = (
         b"TRYAGAIN The leader of a partition changed; the command has run on the other partitions"
+    )
+
+
+class SlotsMoved(CommandError):
+    """This node has just lost slots, which the client may have missed at their new master."""
+
+    default_text = (
+        b"CLUSTERDOWN Slots have just moved to another master: reload CLUSTER SLOTS and retry on "
+        b"every master"
     )
 
 

@@ -23,6 +23,7 @@ GROUPS = {
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",
         "feed": "tests.feed.simulation",
+        "listings": "tests.cluster.routing.listings",
         "data": "tests.simulation.data",
         "search": "tests.search.simulation",
         "upgrades": "tests.simulation.upgrades",

@@ -56,6 +56,11 @@ def _check(target: Target) -> dict[str, Any]:
 
 def _breakage(report: dict[str, Any]) -> list[str]:
     found = []
+    if not report.get("serves_cluster_clients", True):  # releases before 0.5.0 lack the field
+        found.append(
+            "the nodes do not answer cluster clients yet, so applications cannot change to one "
+            "beforehand: run CONFIG SET report-cluster slots"
+        )
     if counts := report["cross_slot"]:
         listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in counts.items())
         found.append(
@@ -78,6 +83,8 @@ def _breakage(report: dict[str, Any]) -> list[str]:
 def _show_findings(report: dict[str, Any], show: Callable[[str], None]) -> None:
     for db, keys in report["databases"].items():
         show(f"database {db} has {plural(keys, 'key')}")
+    if report.get("serves_cluster_clients"):
+        show("cluster clients can connect already; the option report-cluster decides that")
     for warning in report["warnings"]:
         show(f"warning: {warning}")
     if report["obstacle"]:

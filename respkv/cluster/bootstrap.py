@@ -85,9 +85,10 @@ class Bootstrapper:
         return self._signer.command(kind, digest, data)
 
     def bootstrap_alone(self) -> None:
-        """Bootstrap a single-node cluster."""
-        member = self._as_announced()
-        self.store.accept(self._initial_cluster([member], SEMANTICS))
+        """Bootstrap a single-node cluster from a standalone server."""
+        initial_cluster = self._initial_cluster([self._as_announced()], SEMANTICS)
+        initial_cluster.was_standalone = True
+        self.store.accept(initial_cluster)
         self.store.confirm()
 
     def round(self) -> Generator[BootstrapRequest, list[Answer], list[str]]:

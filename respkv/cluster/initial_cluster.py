@@ -57,6 +57,7 @@ class InitialCluster:
     `databases` is the database count in replicated mode, and 0 in cluster mode. `semantics` is the
     highest version that all members supported at bootstrap; the version in use may be higher by
     now. `is_count_set` tells that `cluster-partitions` was set; releases before 0.4.0 omit it.
+    `was_standalone` tells that `respkv cluster grow` made it; releases before 0.5.0 omit that.
     """
 
     def __init__(
@@ -69,6 +70,7 @@ class InitialCluster:
         databases: int = 0,
         placement_version: int = RING_PLACEMENT,
         is_count_set: bool = False,
+        was_standalone: bool = False,
     ) -> None:
         self.cluster_id = cluster_id
         self.partitions = partitions
@@ -78,6 +80,7 @@ class InitialCluster:
         self.databases = databases
         self.placement_version = placement_version
         self.is_count_set = is_count_set
+        self.was_standalone = was_standalone
         self._placement: tuple[list[tuple[int, ...]], list[int]] | None = None
 
     def encode(self) -> bytes:
@@ -95,6 +98,8 @@ class InitialCluster:
             fields["semantics"] = self.semantics
         if self.placement_version != RING_PLACEMENT:
             fields |= {"placement": self.placement_version, "count_set": self.is_count_set}
+        if self.was_standalone:
+            fields["was_standalone"] = True
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
@@ -118,6 +123,7 @@ class InitialCluster:
                 fields.get("databases", 0),
                 fields.get("placement", RING_PLACEMENT),
                 fields.get("count_set", False),
+                fields.get("was_standalone", False),
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"invalid initial cluster: {error}") from None

@@ -9,7 +9,7 @@ from typing import Final
 
 from respkv.config import Config
 from respkv.keyspace.slots import Layout
-from respkv.semantics import KEY_REPORTER_SEMANTICS, SEMANTICS
+from respkv.semantics import KEY_REPORTER_SEMANTICS, LEADER_LISTS_SEMANTICS, SEMANTICS
 
 BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
@@ -185,11 +185,10 @@ class ClusterView:
         nodes = self.nodes
         return [(first, last, leader) for first, last, leader in self._ranges if leader in nodes]
 
-    def key_reporter(self, partition: int, voters: Sequence[int]) -> int:
-        """Return the node that reports a partition's keys in KEYS, SCAN and DBSIZE, or 0.
+    def fixed_reporter(self, partition: int, voters: Sequence[int]) -> int:
+        """Return the node whose SCAN covers a partition wherever its leadership moves, or 0.
 
-        This is the preferred leader, or else the first other voter that is up. The current leader
-        plays no part: it may change between two calls of a client.
+        This is the preferred leader, or else the first other voter that is up.
         """
         nodes = self.nodes
         for number in (self.preferred[partition], *voters):
@@ -197,25 +196,29 @@ class ClusterView:
                 return number
         return 0
 
+    @property
+    def has_fixed_reporters(self) -> bool:
+        """Whether KEYS and DBSIZE count a partition at its `fixed_reporter`, not at its leader."""
+        return KEY_REPORTER_SEMANTICS <= self.semantics < LEADER_LISTS_SEMANTICS
+
     def key_reporters(self) -> frozenset[int]:
         """Return the nodes that report the keys of some partition; together they cover all keys."""
         return frozenset(self._key_reporters()) - {0}
 
     def _key_reporters(self) -> list[int]:
-        if (
-            self.semantics < KEY_REPORTER_SEMANTICS
-        ):  # each node reports the partitions that it leads
+        if not self.has_fixed_reporters:
             return self.shown
-        return [self.key_reporter(partition, by) for partition, by in enumerate(self.voters)]
+        return [self.fixed_reporter(partition, by) for partition, by in enumerate(self.voters)]
 
     def shown_ranges(self, followers: bool) -> list[tuple[int, int, tuple[int, ...]]]:
         """Return the rows of CLUSTER SLOTS: (first slot, last slot, (master, *replicas)).
 
         Clients keep one role for each address: the first they see, or that of a master. So a master
-        that is also listed as a replica comes first, with one slot of its own and no replicas. A
-        node may lead nothing and still report a partition's keys, for instance just after a
-        restart. It is then listed with one slot of that partition: it redirects commands, and
-        clients learn to include it in commands that cover all keys.
+        that is also listed as a replica comes first, with one slot of its own and no replicas.
+
+        While the view `has_fixed_reporters`, a node may lead nothing and still report a partition's
+        keys. It is then listed with one slot of that partition: it redirects commands, and clients
+        learn to include it in commands that cover all keys.
         """
         ranges = self.ranges_with_followers(followers)
         reporters = self._key_reporters()

@@ -562,11 +562,11 @@ _OPTIONS: Final = (
     ),
     Option(
         "report-cluster",
-        "slots",
-        parsers.one_of("no", "slots", "nodes"),
+        "auto",
+        parsers.one_of("auto", "no", "slots", "nodes"),
         True,
         "which cluster clients replicated mode serves: those that use CLUSTER SLOTS or SHARDS, also "
-        "those that use CLUSTER NODES, or none",
+        "those that use CLUSTER NODES, or none; `auto` keeps the answers that the deployment has given so far",
         is_shared=True,
     ),
     Option(

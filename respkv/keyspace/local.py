@@ -76,6 +76,7 @@ class NodeEnvironment:
         self.layout: Layout | None = None  # as far as the node knows; only in cluster mode
         # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
         self.cross_slot: list[dict[str, int]] = []
+        self.is_paused: bool = False  # during CLIENT PAUSE, no expiry or eviction is logged
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy

@@ -203,6 +203,10 @@ class ClusterService(Protocol):
         """The counters of PUBLISH messages exchanged with peers since startup."""
 
     @property
+    def serves_cluster_clients(self) -> bool:
+        """Whether replicated mode shows itself as a cluster with one shard."""
+
+    @property
     def shares_settings(self) -> bool:
         """Whether CONFIG SET goes through the log: false only before `respkv cluster upgrade`."""
 

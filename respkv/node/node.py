@@ -140,7 +140,7 @@ class Node:
         self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
-        self.pause = Pause(loop, runtime.now_ms, self.update_guard)
+        self.pause = Pause(loop, runtime.now_ms, self._pause_changed)
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
         self.fsync_checks = FsyncChecks(
@@ -313,6 +313,12 @@ class Node:
             or self.throttles_indexed
             or len(self.monitors) > 0
         )
+
+    def _pause_changed(self) -> None:
+        self.environment.is_paused = self.pause.active
+        self.update_guard()
+        if self.memory.limit_bytes:
+            self.runtime.request_end_of_turn()  # which resumes the eviction
 
     def _acl_in_effect_changed(self) -> None:
         self.update_guard()

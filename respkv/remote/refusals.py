@@ -6,7 +6,7 @@ script can return any code, so whoever runs a user's script must first rule that
 
 from typing import Final
 
-from respkv.errors import NO_EFFECT_PHRASES, NeedsUpgrade
+from respkv.errors import DISCARDED, NO_EFFECT_PHRASES, NeedsUpgrade
 
 _NO_LEADER: Final = ("CLUSTERDOWN", "LOADING", "TRYAGAIN", "MASTERDOWN")
 _BRIEF: Final = ("MOVED", "CLUSTERDOWN", "LOADING", "TRYAGAIN")
@@ -15,8 +15,8 @@ _TRANSIENT: Final = (*_BRIEF, "MASTERDOWN", "BUSY", "MISCONF", "NOREPLICAS", "NO
 
 
 def code_of(error: Exception) -> str:
-    """Return the first word of an error reply."""
-    return str(error).partition(" ")[0]
+    """Return the first word of an error reply; for a refused EXEC, that of its reason."""
+    return str(error).removeprefix(DISCARDED.decode()).partition(" ")[0]
 
 
 def is_leaderless(error: Exception) -> bool:

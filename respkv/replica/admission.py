@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.cost import estimate_cost, renamed_key
 from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command, lookup
+from respkv.errors import CommandError, Discarded
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
@@ -19,12 +20,20 @@ BATCH_BYTES_MAX: Final = 3 << 30
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 TOO_LARGE: Final = b"ERR command exceeds the replication limit of 64 MiB"
 TOO_LARGE_TO_LOG: Final = b"ERR command exceeds the WAL limit of 3 GiB"
+_ABORTING: Final = (b"BUSY ", b"MISCONF ", b"NOREPLICAS ", b"OOM ")
 _BUSY: Final = b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE."
 
 
 def busy_error_line(program: Program | None) -> bytes:
     """Return the BUSY error line, which names SCRIPT KILL or FUNCTION KILL as appropriate."""
     return _BUSY % (b"FUNCTION" if isinstance(program, Function) else b"SCRIPT")
+
+
+def refusal_of(argv: Argv, error_line: bytes) -> CommandError:
+    """Return the reply to a refused command. As in Redis, EXEC says that its queue is discarded."""
+    if error_line.startswith(_ABORTING) and argv and argv[0].upper() == b"EXEC":
+        return Discarded(error_line)
+    return CommandError(error_line)
 
 
 def only_frees(payload: bytes) -> bool:

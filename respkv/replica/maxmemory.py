@@ -145,7 +145,7 @@ class MemoryGuard:
         for replica in replicas:
             stream = replica.keyspace.feed.stream
             state = (stream.entries_added, self.limit_bytes)
-            if replica.serving and self._trimmed_at.get(replica.partition) != state:
+            if _may_remove(replica) and self._trimmed_at.get(replica.partition) != state:
                 self._trimmed_at[replica.partition] = state
                 keep = stream.length * allowed // total
                 # A quiet partition keeps its events as long as they are within an equal share.
@@ -185,7 +185,7 @@ class MemoryGuard:
             elif not self._is_evicting(replica):
                 wanted += share
         for replica, share in shares:
-            if wanted > 0 and replica.serving and not self._is_evicting(replica):
+            if wanted > 0 and _may_remove(replica) and not self._is_evicting(replica):
                 evicting_bytes = self._evict_from(replica, min(share, wanted))
                 self._evicting_bytes[replica.partition] = evicting_bytes
                 wanted -= evicting_bytes
@@ -238,6 +238,10 @@ class MemoryGuard:
             self.refuses = refuses
             for replica in self._replicas():
                 replica.refusals.refuse_growth(refuses)
+
+
+def _may_remove(replica: Replica) -> bool:
+    return replica.serving and not replica.keyspace.node.is_paused
 
 
 def _shares(replicas: list[Replica], excess: int) -> list[tuple[Replica, int]]:

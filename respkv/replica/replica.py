@@ -19,7 +19,6 @@ from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import (
-    CommandError,
     InvariantViolation,
     NotLeader,
     NotReady,
@@ -30,6 +29,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import APPLIED, APPLYING, DIVERGED
 from respkv.log.damage import LogDamaged
+from respkv.replica.admission import refusal_of
 from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
 from respkv.replica.apply.speculation import Outcome
@@ -714,6 +714,12 @@ class Replica(WritePath):
             apply_entry(self.keyspace, entry, self.script_marks, runs)
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
+        elif batch.is_speculative and batch.results is None:
+            # This node ran the batch, discarded the speculation when the entry was overwritten, and
+            # got the entry back from a later leader (Raft paper, figure 8). The replies are gone,
+            # and a second run could have other effects than the logged ones.
+            batch.abandon()
+            apply_entry(self.keyspace, entry, self.script_marks, runs)
         elif batch.results is not None and batch.is_speculative:
             self.notify_changes(None)  # stale reads are tracked before the entry's changes count
             apply_entry(self.keyspace, entry, self.script_marks, runs)
@@ -731,10 +737,7 @@ class Replica(WritePath):
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
-        has_rest = speculation is not None and speculation.has_rest
-        if batch is not None and batch.results is not None:
-            has_rest = batch.results.has_rest
-        if batch is not None and not has_rest:
+        if batch is not None and not (batch.results is not None and batch.results.has_rest):
             self.proposals.mark_done(batch)
             self.keyspace.node.command_stats.record_wait(
                 "write", count_commands(batch.items), batch.since
@@ -812,7 +815,7 @@ class Replica(WritePath):
                 if kind == LOCAL:
                     reply = execute(handler, client, argv)
                 elif batch.state == REFUSED:
-                    reply = CommandError(batch.refusal)
+                    reply = refusal_of(argv, batch.refusal)
                 else:
                     reply = self._redirection(client, argv)
                 self._blocked.finish_reblocking(client, reply)

@@ -21,6 +21,7 @@ from respkv.wire.reply import (
     SetReply,
     Verbatim,
     format_double,
+    one_line,
 )
 
 INTEGER_MIN: Final = -(1 << 63)
@@ -240,5 +241,4 @@ def _read_items(words: Iterator[Any], resp: int, count: int) -> list[Any]:
 
 def status(message: bytes) -> str:
     """Return a one-line status reply, truncated at the first NUL byte like a C string."""
-    line = quoted(message).replace(b"\r", b" ").replace(b"\n", b" ")
-    return line.decode("utf-8", "surrogateescape")
+    return one_line(quoted(message)).decode("utf-8", "surrogateescape")

@@ -29,7 +29,7 @@ from collections.abc import Callable, Sequence
 from math import floor, isfinite
 from typing import Any, Final
 
-from respkv.errors import CommandError
+from respkv.errors import CommandError, quoted
 from respkv.steps import Steps, finish
 
 # The type is recursive, and mypyc needs a simple one. The table above lists what is allowed.
@@ -146,7 +146,7 @@ class Replies:
 
 
 class Verbatim:
-    """Text with its format, three letters: `txt` or `mkd`."""
+    """Text with its format, such as `txt`. The format is cut or padded to three bytes."""
 
     def __init__(self, text: bytes, text_format: bytes = b"txt") -> None:
         self.text = text
@@ -215,6 +215,11 @@ def bulk(value: bytes) -> bytes:
     return b"%b%b\r\n" % (bulk_header(len(value)), value)
 
 
+def one_line(text: bytes) -> bytes:
+    """Replace line breaks with spaces, as in Redis: they would end a reply that has no length."""
+    return text.replace(b"\r", b" ").replace(b"\n", b" ")
+
+
 def is_error(reply: Reply) -> bool:
     """Return whether a reply is an error. Compiled, ruling out the usual types first is faster."""
     if reply is None or isinstance(reply, (bytes, int, str, list, MapReply)):
@@ -278,9 +283,9 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(NULL_RESP2 if resp == 2 else NULL_RESP3)
     elif isinstance(reply, str):
         known = _COMMON_STATUSES.get(reply)
-        parts.append(
-            known if known is not None else b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
-        )
+        if known is None:
+            known = b"+%b\r\n" % one_line(reply.encode("utf-8", "surrogateescape"))
+        parts.append(known)
     elif isinstance(reply, (list, tuple)):
         parts.append(array_header(len(reply)))
         encode_items(reply, resp, parts)
@@ -301,8 +306,7 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
             parts.append(b"*%d\r\n" % len(reply.items))
             encode_pairs(reply.items, reply.values, resp, parts)
     elif isinstance(reply, CommandError):
-        text = reply.text.rstrip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
-        parts.append(b"-%b\r\n" % text)
+        parts.append(b"-%b\r\n" % one_line(reply.text.rstrip(b"\r\n")))
     elif isinstance(reply, bytearray):
         parts.append(bulk(bytes(reply)))
     elif isinstance(reply, dict):
@@ -333,10 +337,11 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         if resp == 2:
             parts.append(bulk(reply.text))
         else:
-            text = b"%b:%b" % (reply.text_format, reply.text)
+            text = b"%b:%b" % (quoted(reply.text_format)[:3].ljust(3), reply.text)
             parts.append(b"=%d\r\n%b\r\n" % (len(text), text))
     elif isinstance(reply, BigNumber):
-        parts.append(bulk(reply.text) if resp == 2 else b"(%b\r\n" % reply.text)
+        text = one_line(reply.text)
+        parts.append(bulk(text) if resp == 2 else b"(%b\r\n" % text)
     elif isinstance(reply, Push):
         parts.append((b"*%d\r\n" if resp == 2 else b">%d\r\n") % len(reply.items))
         encode_items(reply.items, resp, parts)

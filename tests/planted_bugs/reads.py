@@ -6,6 +6,18 @@ _PAIR_ROUNDS = "tests/consensus/test_pair_rounds.py::"
 
 BUGS = [
     PlantedBug(
+        "SCAN omits the slots that a node leads",
+        "node/routing/scan.py",
+        [("{*self._named_now(), *self._fixed()}", "self._fixed()")],
+        simulation="tests listings",
+    ),
+    PlantedBug(
+        "SCAN omits the slots that a node has just lost",
+        "node/routing/scan.py",
+        [("share |= lost", "pass")],
+        simulation="tests listings",
+    ),
+    PlantedBug(
         "read round confirmed by a follower of another leader",
         "consensus/pair_rounds.py",
         [("raft.term == term and raft.role == FOLLOWER and raft.leader_id == sender", "True")],

@@ -4,6 +4,12 @@ from tests.planted_bugs.bug import PlantedBug
 
 BUGS = [
     PlantedBug(
+        "script runs again when its entry returns",
+        "replica/replica.py",
+        [("elif batch.is_speculative and batch.results is None:", "elif False:")],
+        scenario="returning-entry",
+    ),
+    PlantedBug(
         "uncommitted function is callable",
         "node/node.py",
         [("replica.committed_libraries", "replica.keyspace.libraries")],

@@ -1,4 +1,4 @@
-"""SCAN cursors in cluster mode; see "SCAN covers a fixed set of slots" in cluster/DESIGN.md."""
+"""SCAN cursors in cluster mode; see "Listing all keys" in cluster/DESIGN.md."""
 
 from typing import Final, NamedTuple
 

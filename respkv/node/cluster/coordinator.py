@@ -76,7 +76,7 @@ from respkv.node.split.leader import SplitLeader
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.semantics import SETTINGS_SEMANTICS
+from respkv.semantics import SETTINGS_SEMANTICS, SPLIT_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
@@ -404,6 +404,7 @@ class ClusterCoordinator:
             "node": self.view.own_number,
             "snapshots": self.consistency_check.report(),
             "semantics": self.view.semantics,
+            "looks_like_cluster": self.membership.looks_like_cluster,
             "settings": self.node.settings.report(),
             "token": self.node.users.hash_logins.own_digest,
             REPORT: self._guard.report(),
@@ -649,6 +650,9 @@ class ClusterCoordinator:
             self.consistency_check.handle_report(
                 announcement.get("node", 0), announcement.get("snapshots", {})
             )
+            if announcement.get("looks_like_cluster"):
+                with contextlib.suppress(OSError):  # a full disk: peers will announce it again
+                    self.membership.persist_looks_like_cluster()
             self.version_gate.learn(announcement.get("semantics", 0))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             logger.error("ignoring a malformed peer announcement: %s", error)
@@ -779,6 +783,14 @@ class ClusterCoordinator:
             counters.publications_received,
             counters.publications_dropped,
         )
+
+    @property
+    def serves_cluster_clients(self) -> bool:
+        """Whether replicated mode shows itself as a cluster with one shard."""
+        option: str = self.node.config["report-cluster"]
+        if option == "auto":
+            return self.membership.looks_like_cluster
+        return option != "no" and self.view.semantics >= SPLIT_SEMANTICS
 
     @property
     def shares_settings(self) -> bool:

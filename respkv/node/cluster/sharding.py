@@ -72,6 +72,8 @@ class Sharding:
                 "obstacle": "",
                 "has_feed": any([each.keyspace.has_feed for each in node.replicas()]),
                 "databases": {},
+                "serves_cluster_clients": node.cluster is not None
+                and node.cluster.serves_cluster_clients,
             }
             if not node.in_cluster_mode:
                 fields["obstacle"] = self._obstacle() if has_quorum else NO_QUORUM

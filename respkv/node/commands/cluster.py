@@ -25,7 +25,7 @@ from respkv.node.commands import cluster_replies as replies
 from respkv.node.frontend.connection import Connection
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.stats.slot_stats import count_keys_in_slot, keys_in_slot, slot_stats
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.reply import OK, Reply, SteppedReply, Verbatim
 from respkv.wire.run import Argv
@@ -50,10 +50,13 @@ def cluster_of(session: Connection) -> ClusterService:
 def _reported_cluster(session: Connection) -> ClusterService:
     """Like `cluster_of`, for what cluster clients need: replicated mode shows itself as one shard."""
     node = session.node
-    is_reported = (
-        node.config["report-cluster"] != "no" and node.semantics_in_use() >= SPLIT_SEMANTICS
-    )
-    return node.cluster if node.cluster is not None and is_reported else cluster_of(session)
+    if (
+        node.cluster is not None
+        and not node.in_cluster_mode
+        and node.cluster.serves_cluster_clients
+    ):
+        return node.cluster
+    return cluster_of(session)
 
 
 def _only_master(session: Connection, cluster: ClusterService) -> int:

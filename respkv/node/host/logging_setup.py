@@ -2,6 +2,7 @@
 
 import json
 import logging
+import re
 import time
 from typing import Final
 
@@ -13,6 +14,7 @@ _LEVELS: Final = {
     "notice": logging.INFO,
     "warning": logging.WARNING,
 }
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028\u2029]")  # all but the tab
 
 
 class JsonLines(logging.Formatter):
@@ -36,6 +38,25 @@ class JsonLines(logging.Formatter):
         if record.exc_info:
             line["exception"] = self.formatException(record.exc_info)
         return json.dumps(line)
+
+
+class TextLines(logging.Formatter):
+    """Formats a record as one line, so that text from a client cannot pass for another record."""
+
+    def __init__(self, label: str) -> None:
+        super().__init__()
+        self._label = label
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the line with its control characters escaped, and any traceback indented."""
+        lines = [f"{self.formatTime(record)} {record.levelname} {self._label}{record.getMessage()}"]
+        if record.exc_info:
+            lines += [f"    {line}" for line in self.formatException(record.exc_info).split("\n")]
+        return "\n".join(map(_escaped, lines))
+
+
+def _escaped(text: str) -> str:
+    return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
 
 
 def _log_file(path: str) -> logging.Handler:
@@ -66,8 +87,7 @@ def label_log_lines(config: Config, process: int) -> None:
 def _formatter(config: Config, process: int) -> logging.Formatter:
     if config["log-format"] == "json":
         return JsonLines(process)
-    label = f"[process {process}] " if process else ""
-    return logging.Formatter(f"%(asctime)s %(levelname)s {label}%(message)s")
+    return TextLines(f"[process {process}] " if process else "")
 
 
 def apply_log_level(config: Config) -> None:

@@ -21,7 +21,7 @@ from respkv.config import Config
 from respkv.errors import InvariantViolation
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
-from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS, SPLIT_SEMANTICS
 
 FILE: Final = "cluster"
 _FORMAT: Final = 2  # format 1 lacks replacements, starts and peers
@@ -62,6 +62,7 @@ class Membership:
         self.incarnations: list[Position] = []  # the latest, oldest first
         self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
         self.own_address: dict[str, Any] = {}  # once it has moved; see cluster/locator.py
+        self._has_used_semantics_6 = False  # as far as this node knows; see `looks_like_cluster`
         self.has_requirepass = False  # when the node last ran
         self._fs = fs
         self._directory = directory
@@ -84,6 +85,22 @@ class Membership:
         """Whether the stored topology says that replicated mode has become cluster mode."""
         began_replicated = self.initial_cluster is not None and self.initial_cluster.databases > 0
         return began_replicated and not self.stored_topology().on_every_node
+
+    @property
+    def looks_like_cluster(self) -> bool:
+        """Whether replicated mode answers CLUSTER SLOTS and INFO under `report-cluster auto`.
+
+        A program may name its keys by these answers, so they never change by themselves. All
+        deployments gave them under semantics 6. Since then, only those do that began with them.
+        """
+        initial = self.initial_cluster
+        if self._has_used_semantics_6 or self.semantics == SPLIT_SEMANTICS:
+            return True
+        return (
+            initial is not None
+            and initial.semantics >= SPLIT_SEMANTICS
+            and not initial.was_standalone
+        )
 
     def stored_topology(self) -> Topology:
         """Return the newest topology that this member knows."""
@@ -216,8 +233,14 @@ class Membership:
         if is_set != self.has_requirepass:
             self._persist("has_requirepass", is_set)
 
+    def persist_looks_like_cluster(self) -> None:
+        """Persist a peer's knowledge that the deployment has used semantics 6."""
+        if not self.looks_like_cluster:
+            self._persist("_has_used_semantics_6", True)
+
     def persist_semantics(self, semantics: int) -> None:
         """Persist a raised semantics version."""
+        self._has_used_semantics_6 |= self.semantics == SPLIT_SEMANTICS
         self._persist("semantics", semantics)
 
     def _persist(self, name: str, value: object) -> None:
@@ -253,6 +276,7 @@ class Membership:
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
             self.own_address = fields.get("address", {})
             self.has_requirepass = fields.get("requirepass", False)
+            self._has_used_semantics_6 = fields.get("used_6", False)
             if self.semantics > SEMANTICS:
                 path = join(self._directory, FILE)
                 raise UnknownFormat(path, f"semantics {self.semantics}")
@@ -274,6 +298,7 @@ class Membership:
             "configured": self.configured,
             "address": self.own_address,
             "requirepass": self.has_requirepass,
+            "used_6": self._has_used_semantics_6,
             "left": {
                 partition: [state.term, state.vote, state.last_term, state.last_index]
                 for partition, state in self.deleted_replicas.items()

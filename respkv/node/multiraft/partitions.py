@@ -372,6 +372,8 @@ class Partitions:
             self.metadata_leader = leader
             return
         self.view.set_leader(partition, leader, term)
+        if self.router is not None:
+            self.router.shares.note_losses()
         if leader == self.view.own_number:
             self._announce(partition)
             self.retry_held()

@@ -22,6 +22,7 @@ from respkv.errors import (
     KeylessInTransaction,
     Moved,
     SlotNotServed,
+    SlotsMoved,
     StaleSlotMap,
 )
 from respkv.keyspace.command_stats import CommandStats
@@ -77,10 +78,13 @@ class ClusterRouter:
         self._stats = stats
         self.replicas = replicas
         self.calls = calls
-        self.shares = KeyShares(view, replicas)
+        self.shares = KeyShares(view, replicas, runtime)
         self.users = users
         self._libraries = libraries
         self._stale_maps = StaleSlotMaps()
+        self._losses_sent: dict[
+            str, int
+        ] = {}  # by client host: the last one that it was refused for
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
         self._held: list[Session] = []
@@ -440,6 +444,8 @@ class ClusterRouter:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is None:
             reply_order = self._reply_orders[connection.id] = ReplyOrder(self.view.key_reporters())
+            if self._losses_sent:
+                reply_order.losses_known = self._losses_sent.get(_client_key(connection)[0], 0)
         return reply_order
 
     def _partition_client(
@@ -512,6 +518,32 @@ class ClusterRouter:
         """Record that the client has fetched the current slot map."""
         reply_order = self._reply_order(connection)
         reply_order.masters, reply_order.has_map = self.view.key_reporters(), True
+        reply_order.losses_known = self.shares.losses
+
+    def _listing_error(
+        self, connection: Session, reply_order: ReplyOrder, command: Command, argv: Argv
+    ) -> CommandError | None:
+        """Return the error for a listing that the client's other replies might not complete."""
+        if not _needs_slot_map(command, argv):
+            return None
+        has_missed_loss = command.name != b"SCAN" and self._has_missed_loss(connection, reply_order)
+        if self._has_stale_map(connection, reply_order):
+            return StaleSlotMap()
+        return SlotsMoved() if has_missed_loss else None
+
+    def _has_missed_loss(self, connection: Session, reply_order: ReplyOrder) -> bool:
+        """Return whether the client may have asked a new master too early; true once per loss.
+
+        A host's later connections count as its retry.
+        """
+        losses = self.shares.losses
+        if not self.shares.has_just_lost():
+            self._losses_sent.clear()
+            return False
+        if reply_order.losses_known == losses:
+            return False
+        reply_order.losses_known = self._losses_sent[_client_key(connection)[0]] = losses
+        return True
 
     def _has_stale_map(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client's slot map may lack a master; true only once per change."""
@@ -532,8 +564,8 @@ class ClusterRouter:
         """Return the partitions that a keyspace-wide command covers when sent to this node.
 
         A command that changes or picks keys covers every partition it can, so it does not matter
-        which nodes the client knows. The client merges the replies to KEYS, SCAN and DBSIZE, so
-        exactly one node must answer for each partition, whichever node leads it meanwhile.
+        which nodes the client knows. The client merges the replies to KEYS and DBSIZE, so exactly
+        one node answers for each partition. SCAN chooses its partitions page by page.
 
         Without leader RPCs (semantics 3), a node covers the partitions that it leads.
         """
@@ -555,6 +587,7 @@ class ClusterRouter:
             self._defer(connection, argvs)
             connection.call_when_answered(lambda: None)
             return
+        self.shares.note_losses()
         wanted = self._partitions_for(command)
         if not all(map(self.view.live_leader, {*wanted, *self.replicas})):
             # This node may lead the partition in a moment, and then its keys belong to the answer.
@@ -563,8 +596,9 @@ class ClusterRouter:
                     self._reject(connection, SlotNotServed())
             return
         reply_order = self._reply_order(connection)
-        if _needs_slot_map(command, argvs[0]) and self._has_stale_map(connection, reply_order):
-            self._reject(connection, StaleSlotMap())
+        error = self._listing_error(connection, reply_order, command, argvs[0])
+        if error is not None:
+            self._reject(connection, error)
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
             return

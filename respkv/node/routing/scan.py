@@ -1,6 +1,6 @@
 """Cluster mode: the partitions whose keys this node reports, and the part that a SCAN call visits.
 
-A *share* is a set of slots, as a bit mask. See "SCAN covers a fixed set of slots" in
+A *share* is a set of slots, as a bit mask. See "Listing all keys" in
 cluster/DESIGN.md.
 """
 
@@ -8,6 +8,7 @@ from collections import deque
 from typing import Any, Final
 from zlib import crc32
 
+from respkv.clock import Clock
 from respkv.cluster.view import ClusterView
 from respkv.commands.common.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
 from respkv.keyspace.slots import SLOTS, Layout
@@ -17,6 +18,8 @@ from respkv.steps import Steps
 from respkv.wire.reply import Reply, SteppedReply
 
 OVERLAP_TICKS: Final = 3  # nodes do not learn of a topology at the same instant
+LOST_SCANNED_MS: Final = 600_000  # SCAN covers lost slots this long, for clients with a stale map
+LISTING_MS: Final = 10_000  # the time that a client may take to send KEYS or DBSIZE to all masters
 _EVERY_SLOT: Final = (1 << SLOTS) - 1
 
 
@@ -55,13 +58,18 @@ class ScanPage:
 
 
 class KeyShares:
-    """This node's current share, and those with which scans have begun."""
+    """This node's current share, the slots that it has lately lost, and the shares of scans."""
 
-    def __init__(self, view: ClusterView, replicas: dict[int, Replica]) -> None:
+    def __init__(self, view: ClusterView, replicas: dict[int, Replica], clock: Clock) -> None:
+        self.losses = 0  # how often this node has ceased to be the master of slots with keys
         self._view = view
         self._replicas = replicas
+        self._clock = clock
         self._by_id: dict[int, int] = {}
         self._recent: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
+        self._lost_ms: dict[int, int] = {}  # the time of each loss, by the share that was lost
+        self._named = self._named_now()  # as of the last `note_losses`
+        self._known_partitions = view.partitions  # likewise
 
     def local(self) -> list[int]:
         """Return the partitions with a replica on this node, also a child that is not open yet."""
@@ -71,27 +79,72 @@ class KeyShares:
         return sorted({*self._replicas, *expected})
 
     def reported(self) -> list[int]:
-        """Return the partitions whose keys this node reports."""
-        view, replicas = self._view, self._replicas
+        """Return the partitions that KEYS and DBSIZE cover here. Each has exactly one such node."""
+        view = self._view
         if view.semantics < LEADER_RPC_SEMANTICS:
-            return [number for number, replica in sorted(replicas.items()) if replica.leads]
+            return [number for number, replica in sorted(self._replicas.items()) if replica.leads]
+        return self._fixed() if view.has_fixed_reporters else self._named_now()
+
+    def _named_now(self) -> list[int]:
+        """Return the partitions whose master this node is in CLUSTER SLOTS."""
+        own = self._view.own_number
+        return [partition for partition, shown in enumerate(self._view.shown) if shown == own]
+
+    def _fixed(self) -> list[int]:
+        view = self._view
         voters = {number: list(view.voters[number]) for number in self.local()}
-        for number, replica in replicas.items():
+        for number, replica in self._replicas.items():
             voters[number] = replica.raft.voters or voters[number]
         own = view.own_number
-        return [each for each in voters if view.key_reporter(each, voters[each]) == own]
+        return [each for each in voters if view.fixed_reporter(each, voters[each]) == own]
+
+    def _scanned(self) -> int:
+        """Return the share of a scan that begins now. Shares may overlap, but leave no gap."""
+        layout = self._view.layout
+        if self._view.semantics < LEADER_RPC_SEMANTICS:
+            return _share_of(self.reported(), layout)
+        share = _share_of(list({*self._named_now(), *self._fixed()}), layout)
+        if self._view.semantics >= SPLIT_SEMANTICS:  # the replica may have left this node
+            for lost in self._lost_ms:
+                share |= lost
+        return share
+
+    def note_losses(self) -> None:
+        """Record the partitions that have another master now; call it when a leader changes."""
+        named, layout = self._named_now(), self._view.layout
+        children = range(self._known_partitions, layout.count)
+        had = {*self._named}
+        for child in children:
+            if layout.parent_of(child) in had:
+                had.add(child)
+        for partition in sorted(had.difference(named)):
+            replica = self._replicas.get(partition)
+            if replica is None or not _is_known_empty(replica):
+                self._lost_ms[_share_of([partition], layout)] = self._clock.monotonic_ms()
+                self.losses += 1
+        self._named, self._known_partitions = named, layout.count
+
+    def has_just_lost(self) -> bool:
+        """Return whether a client may still be asking the masters that it knew before a loss."""
+        since_ms = self._clock.monotonic_ms() - LISTING_MS
+        is_recent = any([lost_ms > since_ms for lost_ms in self._lost_ms.values()])
+        return is_recent and not self._view.has_fixed_reporters
 
     def tick(self) -> None:
-        """Remember the current share, once partitions have split."""
+        """Forget old losses, and remember the current share once partitions have split."""
+        self.note_losses()
+        if self._lost_ms:
+            since_ms = self._clock.monotonic_ms() - LOST_SCANNED_MS
+            self._lost_ms = {lost: at for lost, at in self._lost_ms.items() if at > since_ms}
         layout = self._view.layout
         if layout.count > layout.initial:
-            self._recent.append(_share_of(self.reported(), layout))
+            self._recent.append(_share_of(self._fixed(), layout))
 
     def page(self, number: int) -> ScanPage:
         """Return what a SCAN with this cursor visits."""
         view = self._view
         cursor = decode_cursor(number, view.layout.initial)
-        share = _share_of(self.reported(), view.layout)
+        share = self._scanned()
         is_plain = 0 < number < EXTENDED or view.semantics < SPLIT_SEMANTICS
         if is_plain and view.partitions == view.layout.initial:
             is_local = view.partition_of_slot[cursor.slots.start] in self._replicas
@@ -106,6 +159,14 @@ class KeyShares:
         share_id = 1 + crc32(share.to_bytes(SLOTS // 8)) % (SHARE_IDS - 1)
         self._by_id[share_id] = self._by_id.get(share_id, 0) | share
         return ScanPage(view, cursor, share, share_id)
+
+
+def _is_known_empty(replica: Replica) -> bool:
+    """Return whether no listing can miss a key of this partition, as in a new cluster."""
+    is_current = (
+        replica.applied_index >= replica.raft.last_index - 1
+    )  # but for a new leader's entry
+    return is_current and not (replica.is_ahead or replica.keyspace.databases[0].size())
 
 
 def _share_of(partitions: list[int], layout: Layout) -> int:

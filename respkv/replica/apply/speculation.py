@@ -52,7 +52,6 @@ class Speculation:
         self.index = index
         self.outcomes: list[Outcome] = []
         self.is_logged = False
-        self.has_rest = False
         self.task = Task(self._run_items, is_time_up)
         self.effects = EntryEffects(keyspace, bytes_max[1], refuses_growth)
         self._keyspace = keyspace
@@ -71,7 +70,6 @@ class Speculation:
             return []
         rest = items[len(self.outcomes) :]
         del items[len(self.outcomes) :]
-        self.has_rest = bool(rest)
         return rest
 
     def abandon(self) -> None:

@@ -72,8 +72,12 @@ class BlockedClients:
             self.log_saved_unblocks(replica)
         if replica.routing.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
-        if replica.leading_term and replica.keyspace.blocked.claiming:
-            with suppress(RecordDamaged):  # the read has begun the repair
+        if (
+            replica.leading_term
+            and replica.keyspace.blocked.claiming
+            and not replica.keyspace.node.is_paused
+        ):
+            with suppress(RecordDamaged):  # the read has begun the recovery
                 self._wake_claims(replica)
 
     def _wake_claims(self, replica: ReplicaBase) -> None:

@@ -4,10 +4,10 @@ from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
 from respkv.entry import COMMANDS, FORWARDED
-from respkv.errors import CommandError, InvariantViolation
+from respkv.errors import InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
-from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line
+from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.apply.speculation import Outcome, Speculation
 from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
@@ -259,7 +259,7 @@ class Executor:
                 replica.release_barrier(client)
 
     def _refuse_as_busy(self, replica: ReplicaBase, client: Client, argvs: list[Argv]) -> None:
-        replica.reply_all(client, [CommandError(replica.refusals.busy) for _ in argvs])
+        replica.reply_all(client, [refusal_of(argv, replica.refusals.busy) for argv in argvs])
 
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Send the replies and Pub/Sub messages of a speculation that is now committed."""

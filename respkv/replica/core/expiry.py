@@ -35,7 +35,9 @@ class Expirer:
         is logged, and `retry` is called once they have been read.
         """
         keyspace = replica.keyspace
-        if self.sweep_serial > replica.proposals.done_serial or keyspace.imports.is_open():
+        if self.sweep_serial > replica.proposals.done_serial:
+            return
+        if keyspace.imports.is_open() or keyspace.node.is_paused:
             return
         deadline_ms = keyspace.next_deadline_ms()
         has_past_window = deadline_ms is not None and deadline_ms < now_ms
@@ -68,7 +70,7 @@ class Expirer:
             return
         seen = replica.keyspace.local.seen_expired
         may_log = replica.leads or (replica.routing.forwards_writes and replica.follows)
-        if may_log and self._log_named(replica, seen):
+        if may_log and not replica.keyspace.node.is_paused and self._log_named(replica, seen):
             self._seen_serial = replica.proposals.current.serial
         seen.clear()
 

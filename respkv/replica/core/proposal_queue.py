@@ -69,6 +69,7 @@ class ProposalQueue:
 
     def insert_rest(self, batch: Batch, rest: Batch) -> None:
         """Queue the items that did not fit into a batch's entry directly behind that batch."""
+        rest.is_part, batch.is_part = batch.is_part, True
         self._insert(self.sealed.index(batch) + 1, rest)
         self.has_unproposed = True
 

@@ -17,6 +17,7 @@ from respkv.errors import (
     TryAgain,
 )
 from respkv.keyspace.keyspace import Watched
+from respkv.replica.admission import refusal_of
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
 from respkv.replica.client import Client
@@ -188,8 +189,8 @@ class ReadPath(ReplicaBase):
         if client.held:
             client.hold(partial(self._submit_read, client, handler, argvs, awaited))
         elif self.refusals.busy:
-            for _ in argvs:
-                self.answer(client, CommandError(self.refusals.busy))
+            for argv in argvs:
+                self.answer(client, refusal_of(argv, self.refusals.busy))
         elif self.redirects:
             self._redirect_all(client, argvs)
         elif (

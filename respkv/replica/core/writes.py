@@ -27,6 +27,7 @@ from respkv.replica.admission import (
     TOO_LARGE_TO_LOG,
     UNPACKED_FACTOR,
     CostEstimator,
+    refusal_of,
 )
 from respkv.replica.apply.effects_log import encode_watched
 from respkv.replica.apply.transaction import Transaction
@@ -259,8 +260,8 @@ class WritePath(ReadPath):
             otherwise = TOO_LARGE
         error_line = self.refusals.error_line_for(flags, otherwise)
         if error_line:
-            for _ in argvs:
-                self.answer(client, CommandError(error_line))
+            for argv in argvs:
+                self.answer(client, refusal_of(argv, error_line))
             return
         self._apply_backpressure(client, size, 0, submit)
 

@@ -7,8 +7,12 @@ from typing import Any
 import pytest
 import redis
 
+from respkv.keyspace.slots import slot_of
+from tests.cluster.routing.listings import ListingCluster
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
+from tests.simulation.few_seeds import run_until_exercised
 
 KEYS = [b"key:%d" % number for number in range(300)]
 
@@ -74,36 +78,78 @@ def test_randomkey_at_any_node_finds_the_only_key(cluster: SimulatedCluster) -> 
     assert [node.call("RANDOMKEY") for node in cluster.nodes] == [key] * 3
 
 
-def test_nodes_report_the_same_keys_while_leaders_move(filled: SimulatedCluster) -> None:
-    first, *others = filled.nodes
-    sizes = [ask(node, "DBSIZE") for node in filled.nodes]
-    assert sum(sizes) == len(KEYS)
-    key = filled.key_led_by(others[0])
-    found = scan(first)
-    assert first.call("CLUSTER", "FAILOVER") == b"OK"
-
-    def has_taken_over() -> bool:
-        first.call("CLUSTER", "FAILOVER")  # the preferred leader may already have reclaimed it
-        return leads(first, key)
-
-    wait_until(has_taken_over)
-    for node in others:
-        found += scan(node)
-    assert sorted(found) == sorted(KEYS)
-    assert [ask(node, "DBSIZE") for node in filled.nodes] == sizes
-    assert sum([len(ask(node, "KEYS", "*")) for node in filled.nodes]) == len(KEYS)
+def take_over(node: SimulatedNode, key: bytes) -> None:
+    """Make a node the leader of a key for good."""
+    for other in node.machine._network.nodes.values():
+        other.member.view.reclaims_leadership = False
+    wait_until(lambda: node.call("CLUSTER", "FAILOVER") and leads(node, key))
 
 
-def test_other_nodes_report_the_keys_of_an_unreachable_node(filled: SimulatedCluster) -> None:
+def assert_masters_list_their_slots(cluster: SimulatedCluster) -> None:
+    """Check every row of CLUSTER SLOTS, and that KEYS and DBSIZE count each key once."""
+    rows = cluster.running()[0].call("CLUSTER", "SLOTS")
+    for node in cluster.running():
+        ranges = [range(first, last + 1) for first, last, at, *_ in rows if at[1] == node.port]
+        own = sorted(key for key in KEYS if any(slot_of(key) in each for each in ranges))
+        assert set(scan(node)) >= set(own)
+        assert sorted(ask(node, "KEYS", "*")) == own
+        assert ask(node, "DBSIZE") == len(own)
+
+
+def test_each_key_is_listed_once_while_the_leaders_stay(filled: SimulatedCluster) -> None:
+    assert sorted(key for node in filled.nodes for key in scan(node)) == sorted(KEYS)
+    assert_masters_list_their_slots(filled)
+
+
+def test_the_master_of_a_slot_lists_it_after_a_failover(filled: SimulatedCluster) -> None:
+    take_over(filled.nodes[0], filled.key_led_by(filled.nodes[1]))
+    filled.advance(1)
+    assert_masters_list_their_slots(filled)
+
+
+def test_the_master_of_a_slot_lists_it_while_a_node_is_down(filled: SimulatedCluster) -> None:
     key = filled.key_led_by(filled.nodes[2])
     with killed(filled, filled.nodes[2]) as others:
-        found: list[bytes] = []
-        for leader, scanned in (others[::-1], others):  # leaders move between the two scans
-            assert leader.call("CLUSTER", "FAILOVER") == b"OK"
-            wait_until(lambda leader=leader: leads(leader, key))
-            found += scan(scanned)
-        assert sorted(found) == sorted(KEYS)
-        assert sum([ask(node, "DBSIZE") for node in others]) == len(KEYS)
+        for leader in others:
+            take_over(leader, key)
+            filled.advance(1)
+            assert_masters_list_their_slots(filled)
+
+
+def test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked(
+    filled: SimulatedCluster,
+) -> None:
+    first, second, third = filled.nodes
+    key = filled.key_led_by(third)
+    take_over(second, key)  # so it is neither at its preferred leader before, nor afterwards
+    found = scan(first)
+    take_over(first, key)
+    filled.advance(30)
+    assert {*found, *scan(second)} == set(KEYS)
+
+
+@pytest.mark.parametrize("command", ["DBSIZE", "KEYS *"])
+def test_a_count_that_may_miss_moved_slots_gets_one_error(
+    filled: SimulatedCluster, command
+) -> None:
+    first, second, _ = filled.nodes
+    take_over(first, filled.key_led_by(second))
+    with InlineClient(second) as client, InlineClient(second) as other:
+        assert other("CLUSTER SLOTS")
+        assert not other(command)  # it knows the new masters
+        assert client(command).startswith("CLUSTERDOWN Slots have just moved")
+        assert not client(command)
+    with InlineClient(second) as retrying:
+        assert not retrying(command)
+
+
+def test_listings_are_complete_in_the_simulator() -> None:
+    def is_exercised(counts) -> bool:
+        return all(
+            counts[f"{kind} checked"] for kind in ("scans", "scans of one slot", "key lists")
+        )
+
+    run_until_exercised(ListingCluster, 30, is_exercised, times=1)
 
 
 @pytest.mark.parametrize("command", [["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]])
@@ -125,7 +171,7 @@ def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: Simulate
     with killed(filled, filled.nodes[0]) as others:
         client = others[0].redis_cluster()
         assert len(client.get_primaries()) == 2
-    assert sorted(client.scan_iter(count=50)) == sorted(KEYS)
+    assert set(client.scan_iter(count=50)) == set(KEYS)
     client.close()
 
 

@@ -74,3 +74,28 @@ def test_a_user_needs_the_permission_to_run_failover(cluster) -> None:
         assert client.pipeline("MULTI", FAILOVER, "EXEC")[2][0].args[0].startswith("NOPERM")
     cluster.advance(1)
     assert term_of(cluster) == term
+
+
+ADDRESS = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"
+
+
+def test_during_an_election_the_last_leader_is_named_and_flagged_as_down(cluster) -> None:
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    leader.kill()
+    seen = set()
+    with InlineClient(follower) as client:
+        for _ in range(300):
+            address, (fields,) = client.pipeline(ADDRESS, "SENTINEL MASTERS")
+            seen.add((int(address[1]), b"s_down" in fields[fields.index(b"flags") + 1]))
+    assert seen - {(leader.port, False)} == {(leader.port, True), (cluster.leader().port, False)}
+
+
+def test_a_node_without_a_quorum_sends_clients_to_the_next_sentinel(cluster) -> None:
+    leader = cluster.leader()
+    cluster.cut(leader)
+    cluster.advance(3)
+    with InlineClient(leader) as client:
+        assert client(ADDRESS).startswith("MASTERDOWN")
+        assert client("SENTINEL MASTER mymaster").startswith("MASTERDOWN")
+        assert b"master,s_down,disconnected" in client("SENTINEL MASTERS")[0]
+        assert client("SENTINEL GET-MASTER-ADDR-BY-NAME other") is None

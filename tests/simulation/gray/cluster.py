@@ -162,6 +162,11 @@ class GrayCluster(Cluster):
         for node in nodes:
             node.resume()
 
+    def connect_only(self, *groups: Sequence[GrayNode]) -> None:
+        """Cut every link but those within these groups."""
+        kept = {(one.id, other.id) for group in groups for one in group for other in group}
+        self.network.cut = {(one, other) for one in self.nodes for other in self.nodes} - kept
+
     def hang_disk(self, node: GrayNode, duration_ms: int) -> None:
         """Delay the node's fsyncs until this long from now."""
         node.disk_hangs_until = self.world.now + duration_ms * MILLISECOND

@@ -30,6 +30,10 @@ class Probe:
         """Send commands in one write; each is split at its spaces."""
         self.wire.near.write(b"".join(encode_command(each.encode().split()) for each in commands))
 
+    def send_argv(self, *argv: bytes) -> None:
+        """Send one command."""
+        self.wire.near.write(encode_command(list(argv)))
+
     def reply(self, timeout_ms: int = REPLY_TIMEOUT_MS) -> Any:
         """Return the next reply or push, CLOSED or NO_REPLY."""
         world = self.node.world

@@ -1,6 +1,6 @@
 """The list of scenarios. Seeds take them in turn, and draw the shape, the nodes and the timing."""
 
-from tests.simulation.gray import blocking, clocks, health, storage
+from tests.simulation.gray import blocking, clocks, health, scripts, storage
 from tests.simulation.gray.cluster import GrayCluster
 
 SECONDS_MAX = 120  # virtual; a seed ends with its scenario, usually after 10 to 20 s
@@ -32,6 +32,7 @@ SCENARIOS = {
     "reconnected-follower": (health.reconnected_follower, REPLICATED),
     "push-after-disconnect": (blocking.push_after_disconnect, REPLICATED),
     "clock-first-read": (clocks.read_after_reboot, REPLICATED),
+    "returning-entry": (scripts.returning_entry, ((5, 1, 2),)),
 }
 CI_SEEDS = 3 * len(SCENARIOS)
 

@@ -12,3 +12,9 @@ def test_nothing_is_violated(scenario: str) -> None:
     assert result.failure == ""
     assert result.counts[scenario] == 1
     assert result.counts["ok"] > 50
+
+
+def test_a_script_whose_entry_returns_does_not_run_again() -> None:
+    result = run_seed(build, 1 + list(SCENARIOS).index("returning-entry"), SECONDS_MAX)
+    assert result.failure == ""
+    assert result.counts["script entries returned"] == 1

@@ -4,6 +4,8 @@ An operator sends admin requests at random times. A removed node restarts with a
 asks to join. At the end, the replicas must be exactly where the topology places them.
 """
 
+from collections.abc import Sequence
+
 from respkv.cluster.replacements import joined_node_number
 from respkv.cluster.topology import ACTIVE, DRAINED, LEAVING, METADATA
 from respkv.errors import CommandError
@@ -12,7 +14,7 @@ from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import DIRECTORY
 from respkv.simulation.world import MILLISECOND, SECOND, Violation
 from respkv.wire.reply import Reply
-from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.cluster import Cluster, Shape
 from tests.simulation.model.node import SimulatedNode
 
 FIRST_REQUEST = 4 * SECOND
@@ -36,8 +38,8 @@ SUBCOMMANDS = (
 class ScalingCluster(Cluster):
     """A cluster that receives random admin requests."""
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed, SPARES)
+    def __init__(self, seed: int, shapes: Sequence[Shape] = ()) -> None:
+        super().__init__(seed, SPARES, shapes)
         self.faults.wipes = self.faults.with_bit_flips = False
         self.faults.destructions = 0
         self.world.after(FIRST_REQUEST, self._send_admin_request)

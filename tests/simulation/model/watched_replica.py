@@ -9,7 +9,17 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.replica.apply.speculation import Speculation
-from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
+from respkv.replica.batch import (
+    COLLECTING,
+    COMPOSED,
+    PROPOSED,
+    REFUSED,
+    SENT,
+    Batch,
+    Handler,
+    Item,
+    is_script,
+)
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase, ReplicaParts
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
@@ -190,11 +200,17 @@ class WatchedExecutor(Executor):
         host.simulation.faults.batch_ran(host, bool(replica.read_queue._open))
         return super()._propose_effects(replica, speculation)
 
+    def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
+        """Fail if a script that may write runs while its entry is applied."""
+        if any([kind == COMPOSED and is_script(argvs) for _, _, argvs, _, kind, _ in items]):
+            raise Violation(f"node {_host_of(replica).id} runs a script a second time")
+        super().run_items(replica, items)
+
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Count the committed speculation."""
         world = _host_of(replica).world
         world.count("speculative batches")
-        world.count("batches split", speculation.has_rest)
+        world.count("batches split", speculation.batch.is_part)
         super().deliver(replica, speculation)
 
 

@@ -51,6 +51,16 @@ class MonitoredGroup:
             self.term = view.terms[0]
 
     @property
+    def usable(self) -> int:
+        """The number of nodes that this one reaches, including itself."""
+        return 1 + sum([peer.up for peer in self.peers])
+
+    @property
+    def has_quorum(self) -> bool:
+        """Whether this node reaches a majority, and so would learn of a new leader."""
+        return 2 * self.usable > 1 + len(self.peers)
+
+    @property
     def replicas(self) -> list[Instance]:
         """All nodes except the master."""
         return [each for each in (self.own, *self.peers) if each is not self.master]

@@ -9,7 +9,7 @@ from respkv.acl.user import DEFAULT
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import unknown_command
-from respkv.config.tokenizer import to_bytes
+from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import (
     BadSyntax,
     CommandError,
@@ -26,7 +26,7 @@ from respkv.node.replicated.sentinel.group import MonitoredGroup
 from respkv.node.replicated.sentinel.login import Login
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel, subcommand_of
 from respkv.node.replicated.sentinel.subscriptions import Subscriptions
-from respkv.wire.reply import OK, Reply, encode
+from respkv.wire.reply import OK, Reply, encode, one_line
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv
 
@@ -279,7 +279,7 @@ class SentinelSession:
                 "sentinel_running_scripts": 0,
                 "sentinel_scripts_queue_length": 0,
                 "sentinel_simulate_failure_flags": 0,
-                "master0": f"name={node.config['sentinel-master-name']},status={state},"
+                "master0": f"name={to_text(one_line(group.name))},status={state},"
                 f"slaves={len(group.peers)},sentinels={1 + len(group.other_sentinels)}",
             },
         }

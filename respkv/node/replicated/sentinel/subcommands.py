@@ -15,6 +15,7 @@ from respkv.wire.run import Argv
 Fields = dict[bytes, bytes]
 
 _NO_MASTER: Final = b"ERR No such master with that name"
+_NO_LEADER: Final = b"MASTERDOWN This node knows no leader: ask another Sentinel, or try again"
 _NOT_CONFIGURABLE: Final = (
     b"ERR SENTINEL %b is not supported: the nodes monitor each other, and elect their own leader. "
     b"Use `respkv cluster` to change the members, and CONFIG SET on a client port for options"
@@ -84,9 +85,10 @@ def answer_sentinel(
     group = MonitoredGroup(node, endpoint)
     master = group.master
     if name == b"GET-MASTER-ADDR-BY-NAME":
-        if argv[2] != group.name or master is None:
+        if argv[2] != group.name:
             return NULL_ARRAY
-        return [master.host.encode(), b"%d" % master.port]
+        named = _named_master(group)
+        return [named.host.encode(), b"%d" % named.port]
     if _SUBCOMMANDS[name][0] == _NAME and argv[2] != group.name:
         raise CommandError(_NO_MASTER)
     match name:
@@ -99,11 +101,10 @@ def answer_sentinel(
             return OK
         case b"IS-MASTER-DOWN-BY-ADDR":
             return [int(master is None), b"*", 0]
-        case b"MASTER" if master is None:  # clients then ask the next Sentinel
-            raise CommandError(_NO_MASTER)
-        case b"MASTER" | b"MASTERS":
-            masters = [] if master is None else [_master_fields(group, master)]
-            return masters[0] if name == b"MASTER" else masters
+        case b"MASTER":
+            return _master_fields(group, _named_master(group))
+        case b"MASTERS":  # after an error, redis-py would not ask the next Sentinel
+            return [_master_fields(group, master or group.last_master or group.own)]
         case b"MYID":
             return group.own.node_id.encode()
         case b"PENDING-SCRIPTS":
@@ -115,6 +116,18 @@ def answer_sentinel(
         case b"SENTINELS":
             return [_sentinel_fields(each) for each in group.other_sentinels]
     return _help()
+
+
+def _named_master(group: MonitoredGroup) -> Instance:
+    """Return the leader or, as a Sentinel does during a failover, the last one.
+
+    Raises:
+        CommandError: this node would miss the next leader. Clients then ask another Sentinel.
+    """
+    named = group.master or (group.last_master if group.has_quorum else None)
+    if named is None:
+        raise CommandError(_NO_LEADER)
+    return named
 
 
 def _help() -> Reply:
@@ -134,8 +147,8 @@ def _fail_over(node: Node) -> Reply:
 
 
 def _check_quorum(group: MonitoredGroup) -> Reply:
-    up = 1 + sum([peer.up for peer in group.peers])
-    if 2 * up > 1 + len(group.peers):
+    up = group.usable
+    if group.has_quorum:
         return f"OK {up} usable Sentinels. Quorum and failover authorization can be reached"
     raise CommandError(
         b"NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority "
@@ -168,7 +181,8 @@ def _server_fields(instance: Instance, name: bytes, role: bytes) -> Fields:
 
 
 def _master_fields(group: MonitoredGroup, master: Instance) -> Fields:
-    return _server_fields(master, group.name, b"master") | {
+    shown = master._replace(up=group.master is not None)
+    return _server_fields(shown, group.name, b"master") | {
         b"config-epoch": b"%d" % group.term,
         b"num-slaves": b"%d" % len(group.peers),
         b"num-other-sentinels": b"%d" % len(group.other_sentinels),

@@ -1,0 +1,68 @@
+"""Whether replicated mode answers as a cluster changes only on request."""
+
+import json
+
+import pytest
+
+from respkv.log.files import replace_file
+from respkv.simulation.machine import DIRECTORY
+from tests.harness.client import InlineClient
+from tests.harness.dev_cluster import respkv
+from tests.harness.process import ServerProcess
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.harness.wait import wait_until
+
+QUESTIONS = "CLUSTER INFO", "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER MYID", "CLUSTER KEYSLOT a"
+
+
+def is_taken_for_a_cluster(server) -> bool:
+    with InlineClient(server) as client:
+        (is_refused,) = {"support disabled" in str(each) for each in client.pipeline(*QUESTIONS)}
+    return not is_refused
+
+
+def restart_at(cluster, began_with: int, semantics: int) -> None:
+    """Restart the nodes with the cluster files of an earlier release."""
+    for node in cluster.nodes:
+        node.kill()
+        fields = json.loads(node.membership_file())
+        initial = json.loads(fields["genesis"]) | {"semantics": began_with}
+        fields |= {"genesis": json.dumps(initial), "semantics": semantics}
+        del fields["used_6"]
+        replace_file(node.machine.disk, DIRECTORY, "cluster", json.dumps(fields).encode())
+    cluster.start(*cluster.nodes)
+
+
+@pytest.mark.parametrize(("began_with", "semantics"), [(5, 5), (5, 6), (6, 6)])
+def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        restart_at(cluster, began_with, semantics)
+        expected = {semantics == 6}
+        assert set(map(is_taken_for_a_cluster, cluster.nodes)) == expected
+        cluster.nodes[0].machine.handle(cluster.nodes[0].machine.member.version_gate.upgrade)
+        cluster.advance(1)
+        for node in cluster.nodes:
+            node.kill()
+        cluster.start(*cluster.nodes)
+        joined = cluster.start_joining_node()
+        cluster.advance(2)
+        cluster.leader().call("RESPKV.MEMBERS", "ADD", joined)
+        wait_until(lambda: cluster.nodes[-1].machine.booted)
+        cluster.advance(2)
+        assert {node.machine.member.view.semantics > 6 for node in cluster.nodes} == {True}
+        assert set(map(is_taken_for_a_cluster, cluster.nodes)) == expected
+
+
+@pytest.mark.system
+def test_a_grown_server_answers_as_a_plain_one_until_the_option_is_set(tmp_path) -> None:
+    with ServerProcess(tmp_path / "data") as server:
+        port = "--port", str(server.port)
+        assert respkv("cluster", "grow", *port).returncode == 0
+        assert not is_taken_for_a_cluster(server)
+        server.stop()
+        server.start()
+        assert not is_taken_for_a_cluster(server)
+        advice = "CONFIG SET report-cluster slots"
+        assert advice in respkv("cluster", "shard", "--dry-run", *port).stdout
+        assert server.ask(advice.encode()) == b"+OK\r\n"
+        assert is_taken_for_a_cluster(server)

@@ -1,0 +1,56 @@
+"""What goes on, and what does not, during a long script and during CLIENT PAUSE."""
+
+import pytest
+
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.harness.wait import wait_until
+
+ABORTED = "EXECABORT Transaction discarded because of: "
+
+
+@pytest.mark.parametrize("queued", ["INCR count", "GET count", "EVAL return(1) 0"])
+@pytest.mark.parametrize("is_at_leader", [True, False])
+@pytest.mark.parametrize("is_early", [True, False], ids=["before BUSY", "during BUSY"])
+def test_exec_behind_a_long_script_is_aborted(queued, is_at_leader, is_early) -> None:
+    with SimulatedReplicatedCluster("--busy-reply-threshold", "300") as group:
+        leader = group.leader()
+        client = InlineClient(leader if is_at_leader else group.followers()[0])
+        client.pipeline("MULTI", queued)
+        leader.raw_client().send("EVAL", "while true do end", "0")
+        group.advance(0.05 if is_early else 0.6)
+        assert client("EXEC").startswith(ABORTED + "BUSY")
+        assert leader.call("SCRIPT", "KILL") == b"OK"
+        assert client("EXEC") == "ERR EXEC without MULTI"
+
+
+def test_exec_without_enough_replicas_is_aborted(group: SimulatedReplicatedCluster) -> None:
+    client = InlineClient(group.leader())
+    client("CONFIG SET min-replicas-to-write 2")
+    client.pipeline("MULTI", "INCR count")
+    group.followers()[0].kill()
+    wait_until(lambda: "NOREPLICAS" in str(group.leader().call("DEL", "key")))
+    assert client("EXEC").startswith(ABORTED + "NOREPLICAS")
+
+
+@pytest.mark.parametrize("is_at_leader", [True, False])
+def test_nothing_expires_during_a_pause(group: SimulatedReplicatedCluster, is_at_leader) -> None:
+    client = InlineClient(group.leader() if is_at_leader else group.followers()[0])
+    client.pipeline("SET key 1 PX 500", "HSET hash field 1", "HPEXPIRE hash 500 FIELDS 1 field")
+    assert client("CLIENT PAUSE 5000 WRITE") == b"OK"
+    group.advance(1)
+    assert client.pipeline("GET key", "HGET hash field") == [None, None]
+    group.advance(1)
+    assert client("DBSIZE") == 2
+    group.advance(4)
+    assert client("DBSIZE") == 0
+
+
+def test_nothing_is_evicted_during_a_pause(group: SimulatedReplicatedCluster) -> None:
+    client = InlineClient(group.leader())
+    client.pipeline("SET key 1", "CLIENT PAUSE 5000 WRITE")
+    assert client("CONFIG SET maxmemory-policy allkeys-random maxmemory 1") == b"OK"
+    group.advance(1)
+    assert client("DBSIZE") == 1
+    client("CLIENT UNPAUSE")
+    wait_until(lambda: client("DBSIZE") == 0)
