@@ -163,9 +163,7 @@ class KeyShares:
 
 def _is_known_empty(replica: Replica) -> bool:
     """Return whether no listing can miss a key of this partition, as in a new cluster."""
-    is_current = (
-        replica.applied_index >= replica.raft.last_index - 1
-    )  # but for a new leader's entry
+    is_current = replica.applied_index >= replica.raft.last_index - 1  # but for a leader's no-op
     return is_current and not (replica.is_ahead or replica.keyspace.databases[0].size())
 
 

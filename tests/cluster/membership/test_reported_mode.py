@@ -5,6 +5,7 @@ import json
 import pytest
 
 from respkv.log.files import replace_file
+from respkv.semantics import SEMANTICS
 from respkv.simulation.machine import DIRECTORY
 from tests.harness.client import InlineClient
 from tests.harness.dev_cluster import respkv
@@ -39,7 +40,8 @@ def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
         restart_at(cluster, began_with, semantics)
         expected = {semantics == 6}
         assert set(map(is_taken_for_a_cluster, cluster.nodes)) == expected
-        cluster.nodes[0].machine.handle(cluster.nodes[0].machine.member.version_gate.upgrade)
+        machine = cluster.nodes[0].machine
+        machine.handle(lambda: machine.member.version_gate.learn(SEMANTICS))
         cluster.advance(1)
         for node in cluster.nodes:
             node.kill()

@@ -109,11 +109,12 @@ def test_the_master_of_a_slot_lists_it_after_a_failover(filled: SimulatedCluster
 
 def test_the_master_of_a_slot_lists_it_while_a_node_is_down(filled: SimulatedCluster) -> None:
     key = filled.key_led_by(filled.nodes[2])
-    with killed(filled, filled.nodes[2]) as others:
-        for leader in others:
-            take_over(leader, key)
-            filled.advance(1)
-            assert_masters_list_their_slots(filled)
+    filled.nodes[2].kill()
+    filled.wait_ready()
+    for leader in filled.running():
+        take_over(leader, key)
+        filled.advance(1)
+        assert_masters_list_their_slots(filled)
 
 
 def test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked(
@@ -143,6 +144,7 @@ def test_a_count_that_may_miss_moved_slots_gets_one_error(
         assert not retrying(command)
 
 
+@pytest.mark.slow
 def test_listings_are_complete_in_the_simulator() -> None:
     def is_exercised(counts) -> bool:
         return all(

@@ -24,13 +24,12 @@ def test_exec_behind_a_long_script_is_aborted(queued, is_at_leader, is_early) ->
         assert client("EXEC") == "ERR EXEC without MULTI"
 
 
-def test_exec_without_enough_replicas_is_aborted(group: SimulatedReplicatedCluster) -> None:
+def test_exec_at_maxmemory_is_aborted(group: SimulatedReplicatedCluster) -> None:
     client = InlineClient(group.leader())
-    client("CONFIG SET min-replicas-to-write 2")
-    client.pipeline("MULTI", "INCR count")
-    group.followers()[0].kill()
-    wait_until(lambda: "NOREPLICAS" in str(group.leader().call("DEL", "key")))
-    assert client("EXEC").startswith(ABORTED + "NOREPLICAS")
+    client.pipeline("SET key 1", "MULTI", "INCR count")
+    group.leader().call("CONFIG", "SET", "maxmemory", "1")
+    group.advance(1)
+    assert client("EXEC").startswith(ABORTED + "OOM")
 
 
 @pytest.mark.parametrize("is_at_leader", [True, False])
