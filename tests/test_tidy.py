@@ -6,6 +6,7 @@ import runpy
 import subprocess
 import sys
 from collections import Counter
+from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
@@ -73,9 +74,21 @@ def compiled_modules() -> set[Path]:
     return {ROOT / name for name in listing["hot_modules"]()}
 
 
+@cache
+def nodes_of(path: Path) -> list[ast.AST]:
+    """Return the nodes of a file's syntax tree, the module first."""
+    return list(ast.walk(ast.parse(path.read_text())))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def free_trees():
+    yield
+    nodes_of.cache_clear()
+
+
 def imports_of(path: Path) -> set[str]:
     found: set[str] = set()
-    for node in ast.walk(ast.parse(path.read_text())):
+    for node in nodes_of(path):
         if isinstance(node, ast.Import):
             found.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module:
@@ -112,7 +125,7 @@ def import_graph() -> dict[str, set[str]]:
     graph: dict[str, set[str]] = {}
     for name, path in paths.items():
         found: set[str] = set()
-        for node in ast.walk(ast.parse(path.read_text())):
+        for node in nodes_of(path):
             if isinstance(node, ast.ImportFrom):
                 for alias in node.names:
                     module = f"{node.module}.{alias.name}"
@@ -167,25 +180,27 @@ def test_no_interpreted_class_extends_a_compiled_one() -> None:
     compiled = compiled_modules()
     simulated = set((PACKAGE / "simulation").iterdir())  # they run on the source alone
     for path in set(modules()) - compiled - simulated:
-        tree = ast.parse(path.read_text())
         origins = {
             alias.asname or alias.name: ROOT / (node.module.replace(".", "/") + ".py")
-            for node in ast.walk(tree)
+            for node in nodes_of(path)
             if isinstance(node, ast.ImportFrom) and node.module
             for alias in node.names
         }
-        for node in ast.walk(tree):
+        for node in nodes_of(path):
             for base in node.bases if isinstance(node, ast.ClassDef) else ():
                 is_compiled = isinstance(base, ast.Name) and origins.get(base.id) in compiled
                 assert not is_compiled, f"{path} extends {ast.unparse(base)}"
 
 
 def identifiers(path: Path) -> set[str]:
-    nodes = ast.walk(ast.parse(path.read_text()))
-    names = (
-        getattr(node, field, None) for node in nodes for field in ("id", "attr", "arg", "name")
-    )
+    fields = ("id", "attr", "arg", "name")
+    names = (getattr(node, field, None) for node in nodes_of(path) for field in fields)
     return {name for name in names if isinstance(name, str)}
+
+
+@cache
+def retired_word_in(name: str) -> re.Match[str] | None:
+    return RETIRED.search(re.sub("(?<=[a-z])(?=[A-Z])", "_", name).lower())
 
 
 def test_identifiers_use_standard_terms() -> None:
@@ -195,7 +210,7 @@ def test_identifiers_use_standard_terms() -> None:
         for path in (ROOT / top).rglob("*.py")
         if "node_modules" not in path.parts and path.parent != PACKAGE / "scripts" / "legacy"
         for name in identifiers(path) - NOT_RENAMED
-        if (match := RETIRED.search(re.sub("(?<=[a-z])(?=[A-Z])", "_", name).lower()))
+        if (match := retired_word_in(name))
         for pattern, standard in STANDARD_TERMS.items()
         if re.fullmatch(pattern, match[1])
     ]
@@ -229,7 +244,7 @@ def test_semantics_versions_are_defined_in_one_module() -> None:
 
 def test_every_module_says_what_it_is_for() -> None:
     for path in modules():
-        assert ast.get_docstring(ast.parse(path.read_text())), f"{path} has no docstring"
+        assert ast.get_docstring(nodes_of(path)[0]), f"{path} has no docstring"
 
 
 def test_the_top_level_holds_only_what_it_should() -> None:
@@ -239,7 +254,8 @@ def test_the_top_level_holds_only_what_it_should() -> None:
 
 def test_commands_in_the_manual_and_in_ci_name_runnable_tests() -> None:
     """`python -m` of a module without a main block would pass without checking anything."""
-    for path in [*(ROOT / "docs").rglob("*.md"), ROOT / "tests/README.md", *ROOT.glob(".ci/run")]:
+    scripts = [path for path in ROOT.glob(".ci/*") if path.is_file()]
+    for path in [*(ROOT / "docs").rglob("*.md"), ROOT / "tests/README.md", *scripts]:
         text = path.read_text()
         assert set(re.findall(r"-m tests ([a-z][\w-]*)", text)) <= RUNS.keys(), path
         for module in re.findall(r"-m (tests(?:\.\w+)+)", text):
@@ -283,7 +299,7 @@ def test_no_nested_function_is_a_reference_cycle() -> None:
     found = [
         f"{name_of(path)}: {inner.name}"
         for path in modules()
-        for outer in ast.walk(ast.parse(path.read_text()))
+        for outer in nodes_of(path)
         if isinstance(outer, functions) and outer.name not in run_at_import
         for inner in ast.walk(outer)
         if isinstance(inner, functions) and inner is not outer

@@ -12,6 +12,9 @@ jobs:
   checks:
     uses: ./.github/workflows/ci.yml
 
+  full-checks:
+    uses: ./.github/workflows/nightly.yml
+
   wheel:
     strategy:
       matrix:
@@ -55,16 +58,16 @@ jobs:
           name: ${{ matrix.python }}-${{ matrix.arch }}
           path: dist
       - run: chown -R root . # git refuses a clone that another user owns
-      - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt "$(echo dist/*.whl)[test]"
+      - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test]'
       - run: |
-          wheel=$PWD/.venv/bin/python3 # this interpreter name selects the installed build
+          .venv/bin/python -m tests.tiers.compiled dist/*.whl
           .venv/bin/python -m tests.compare_builds
-          .venv/bin/python -m tests.compare_calls "$wheel"
-          RESPKV_SERVER_PYTHON=$wheel .venv/bin/python -m pytest -q -n auto
-          RESPKV_SERVER_PYTHON=$wheel .venv/bin/python -m tests.tiers system
+          .venv/bin/python -m tests.compare_calls
+          .venv/bin/python -m pytest -q -n auto
+          .venv/bin/python -m tests.tiers system
 
   image:
-    needs: [checks, wheel-tests]
+    needs: [checks, full-checks, wheel-tests]
     strategy:
       matrix:
         arch: [x86_64, aarch64]

@@ -31,6 +31,7 @@ def test_every_data_command_has_a_case() -> None:
     assert data_commands == {resolve(expand(case.line, 10)).name for case in COMMANDS}
 
 
+@pytest.mark.slow
 def test_every_case_runs_without_an_error_reply(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

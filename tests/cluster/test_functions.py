@@ -142,6 +142,7 @@ def load_version(node: SimulatedNode, number: int) -> str:
     return str(node.call("FUNCTION", "LOAD", "REPLACE", VERSION % number))
 
 
+@pytest.mark.slow
 def test_a_change_is_answered_once_all_partitions_have_it() -> None:
     with SimulatedCluster("--cluster-partitions", "32", count=5) as cluster:
         leader = cluster.leader_of(SLOT_0)
@@ -156,6 +157,7 @@ def test_a_change_is_answered_once_all_partitions_have_it() -> None:
         assert versions(cluster) == {"2"}
 
 
+@pytest.mark.slow
 def test_a_change_reaches_all_partitions_although_leaders_die() -> None:
     with SimulatedCluster("--cluster-partitions", "8") as cluster:
         assert load_version(cluster.nodes[0], 0) == LOADED

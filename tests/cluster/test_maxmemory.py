@@ -1,6 +1,7 @@
 """maxmemory in a cluster: each node's limit covers all of its replicas."""
 
 import hiredis
+import pytest
 
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
@@ -18,6 +19,7 @@ def limit(cluster: SimulatedCluster, size: int, policy: str) -> None:
         assert node.call(*argv) == b"OK"
 
 
+@pytest.mark.slow
 def test_leaders_evict_and_every_replica_shrinks(cluster: SimulatedCluster) -> None:
     before = max(map(used_bytes, cluster.nodes))
     size = before + 500_000

@@ -203,6 +203,7 @@ def writing(server: SimulatedReplicatedCluster, nodes: list[SimulatedNode]) -> I
         task.result()
 
 
+@pytest.mark.slow
 def test_no_node_writes_after_client_pause_has_answered(server: SimulatedReplicatedCluster) -> None:
     def total() -> int:
         return int(server.clients[0].get("counter") or 0)

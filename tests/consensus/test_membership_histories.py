@@ -7,6 +7,7 @@ lost.
 
 import contextlib
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
@@ -104,5 +105,5 @@ class MembershipHistories(Histories):
             assert self.group[number].last_index == newest.last_index
 
 
-TestMembershipHistories = MembershipHistories.TestCase
+TestMembershipHistories = pytest.mark.slow(MembershipHistories.TestCase)
 TestMembershipHistories.settings = settings(max_examples=50, stateful_step_count=60, deadline=None)

@@ -6,6 +6,7 @@ restarts, and the concurrent writes, reads and leadership transfers.
 
 import contextlib
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -188,5 +189,5 @@ class PairHistories(RuleBasedStateMachine):
             assert delivered == [BEAT] * self.size * (self.size - 1)
 
 
-TestPairHistories = PairHistories.TestCase
+TestPairHistories = pytest.mark.slow(PairHistories.TestCase)
 TestPairHistories.settings = settings(max_examples=50, stateful_step_count=50, deadline=None)

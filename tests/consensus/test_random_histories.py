@@ -5,6 +5,7 @@ unsynced writes, a proposal or a snapshot. Leader append-only is not checked sep
 matching and leader completeness would fail without it.
 """
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -249,5 +250,5 @@ class Histories(RuleBasedStateMachine):
         assert applied == {self.group[self.group.leaders()[0]].last_index}
 
 
-TestHistories = Histories.TestCase
+TestHistories = pytest.mark.slow(Histories.TestCase)
 TestHistories.settings = settings(max_examples=80, stateful_step_count=60, deadline=None)

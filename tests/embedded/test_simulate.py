@@ -18,6 +18,7 @@ from respkv.testing import Simulation, SimulationFailed, simulate
 from tests.manual.pages import examples
 
 
+@pytest.mark.slow
 def test_lock_example_needs_its_fencing_token_and_the_seed_reproduces_the_failure(
     monkeypatch, tmp_path
 ):

@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 
+import pytest
+
 from respkv.commands.table import resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -71,6 +73,7 @@ class MirroredKeyspace:
         return bool(entries)
 
 
+@pytest.mark.slow
 def test_every_command_reports_its_changes():
     calls, effective, events = Calls(1), set(), set()
     for number in range(2_000):

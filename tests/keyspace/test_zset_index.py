@@ -48,6 +48,7 @@ def order_of(entries: list[Entry]) -> ScoreIndex:
     return order
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("distinct", [1, 7, 1 << 40])
 def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
     rng = Random(distinct)

@@ -44,6 +44,7 @@ def migrate(disk, stages, acknowledged):
         node.save()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crash", [FaultyDisk.after_power_loss, FaultyDisk.after_kill])
 @pytest.mark.parametrize("before_upgrade", [0, 2], ids=["standalone", "cluster"])
 def test_a_crash_at_any_step_is_harmless(crash, before_upgrade):

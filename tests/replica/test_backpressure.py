@@ -27,6 +27,7 @@ def node() -> OneVoter:
     return OneVoter(FaultyDisk(SeededRng(1)))
 
 
+@pytest.mark.slow
 def test_writes_beyond_the_limit_wait_for_capacity(node: OneVoter) -> None:
     """Commands queued after a waiting write also wait, as do commands larger than the limit."""
     client, other, huge = RecordingClient(), RecordingClient(), RecordingClient()

@@ -55,6 +55,7 @@ def test_no_data_remains_in_a_reference_cycle(discard):
             gc.enable()
 
 
+@pytest.mark.slow
 def test_a_reply_to_a_closed_connection_keeps_no_files():
     with SimulatedReplicatedCluster("--enable-debug-command", "yes") as cluster:
         node = cluster.leader()

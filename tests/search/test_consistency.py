@@ -109,6 +109,7 @@ def test_a_script_that_has_written_never_gets_tryagain(client):
     assert (str(searched)[:31], count) == ("ERR this node is still indexing", b"1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("next_command", [None, "ECHO a", "NOSUCH", "DBSIZE"])
 def test_a_search_that_many_writes_overtake(group, next_command):
     leader, behind = group.leader(), group.followers()[0]

@@ -3,6 +3,8 @@
 import os
 from random import Random
 
+import pytest
+
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.search.model.changes import KINDS, encoded, random_change, random_document
@@ -26,6 +28,7 @@ def change_and_search(client, rng):
     return found
 
 
+@pytest.mark.slow
 def test_every_search_equals_a_full_scan(tmp_path):
     rng, found = Random(1), 0
     with ServerProcess(tmp_path / "data", "--appendfsync", "no") as server:

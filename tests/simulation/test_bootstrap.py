@@ -71,6 +71,7 @@ def disk_operations_of_bootstrap() -> int:
     return min(node.disk.operations for node in cluster.nodes.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "power_losses"), [(1, 0), (2, 1000), (3, 0)], ids=["killed", "power lost", "last"]
 )
@@ -148,6 +149,7 @@ def _responder_crashes(cluster: InterruptedCluster, _: SimulatedNode, number: in
     )  # the node has replied, or is about to
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "interrupt", [_cut_request, _cut_reply, _requester_crashes, _responder_crashes]
 )

@@ -2,10 +2,13 @@
 
 from collections import Counter
 
+import pytest
+
 from tests.simulation.data import DataCluster
 from tests.simulation.few_seeds import run_until_exercised
 
 
+@pytest.mark.slow
 def test_replicas_stay_identical_under_all_faults() -> None:
     def is_exercised(counts: Counter[str]) -> bool:
         return (

@@ -1,4 +1,4 @@
-"""A few seeds in the test run; CI runs hundreds with `python -m tests.simulation`."""
+"""A few seeds of the simulator; `python -m tests.simulation` runs more."""
 
 import os
 import subprocess
@@ -13,6 +13,7 @@ from tests.simulation.runs import run_seed
 SEEDS = range(2 * len(PROFILES), 3 * len(PROFILES) + 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS, ids=lambda seed: f"{profile_of(seed)} {share_of(seed)}")
 def test_nothing_is_violated(seed: int) -> None:
     result = run_seed(Cluster, seed, 40)
@@ -20,12 +21,14 @@ def test_nothing_is_violated(seed: int) -> None:
     assert result.counts["ok"] > 50
 
 
+@pytest.mark.slow
 def test_a_cluster_recovers_from_poison_entries_that_outlast_the_other_faults() -> None:
     result = run_seed(Cluster, 5756, 60)
     assert result.failure == ""
     assert result.counts["poison entries"] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [22, 30])
 def test_a_run_repeats_exactly_in_another_process(seed: int) -> None:
     """Python hashes bytes differently in each process: no run may depend on that."""

@@ -95,6 +95,7 @@ class Pair:
         assert stored.budget.used_bytes == 0
 
 
+@pytest.mark.slow
 def test_recorded_cases_pass_with_a_cache_that_holds_nothing() -> None:
     for case in COMMANDS:
         if case.resp == 3:
@@ -107,6 +108,7 @@ def test_recorded_cases_pass_with_a_cache_that_holds_nothing() -> None:
             ours.check_replicas()
 
 
+@pytest.mark.slow
 @settings(max_examples=EXAMPLES // 2)
 @given(SEEDS, CACHE_BYTES)
 def test_calls_of_every_command(seed: int, cache_bytes: int) -> None:
@@ -124,6 +126,7 @@ def test_calls_of_every_command(seed: int, cache_bytes: int) -> None:
     pair.finish()
 
 
+@pytest.mark.slow
 @settings(max_examples=EXAMPLES // 12)
 @given(SEEDS, CACHE_BYTES)
 def test_many_keys_with_deadlines(seed: int, cache_bytes: int) -> None:
@@ -167,6 +170,7 @@ LARGE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LARGE)
 @settings(max_examples=EXAMPLES // 20)
 @given(SEEDS)

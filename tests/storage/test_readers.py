@@ -44,6 +44,7 @@ def is_reported(data: ModelledStore, changes: dict[str, bytes | None]) -> bool:
     return False
 
 
+@pytest.mark.slow
 def test_changed_bytes_are_reported_unless_their_record_is_dead(data: ModelledStore) -> None:
     random = data.random
     for path, content in contents(data).items():

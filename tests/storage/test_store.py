@@ -47,12 +47,14 @@ def run(data: ModelledStore, actions: int, counts: tuple[int, ...]) -> None:
     data.restart()
 
 
+@pytest.mark.slow
 @settings(max_examples=EXAMPLES)
 @given(st.integers(0, 1 << 32))
 def test_a_few_keys_equal_a_dictionary(seed: int) -> None:
     run(ModelledStore(seed), 150, (1, 2, 20))
 
 
+@pytest.mark.slow
 @settings(max_examples=EXAMPLES // 8)
 @given(st.integers(0, 1 << 32))
 def test_several_pages_of_index_equal_a_dictionary(seed: int) -> None:
@@ -148,6 +150,7 @@ def save_and_compact(data: ModelledStore) -> None:
     data.save()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_power_loss_at_any_file_operation_leaves_a_whole_checkpoint(seed: int) -> None:
     for operation in count():

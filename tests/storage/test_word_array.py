@@ -10,6 +10,7 @@ from respkv.storage.word_array import PAGE_WORDS, WordArray
 PAGES = 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_deltas_follow_changes_and_truncations(seed):
     rng, words, model, chunks = Random(seed), WordArray(), {}, []

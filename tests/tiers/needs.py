@@ -17,7 +17,7 @@ from tests.migration.sources import REDIS_6, program_of
 
 DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
     "reference": {"openssl": "openssl"},
-    "system": {"openssl": "openssl", "ip": "iproute2"},
+    "system": {"openssl": "openssl", "ip": "iproute2", "curl": "curl"},
     "ecosystem": {
         "openssl": "openssl",
         "node": "nodejs",
@@ -76,7 +76,7 @@ def _install(packages: list[str]) -> None:
         raise SystemExit(f"this tier needs {', '.join(packages)}: install that, and run it again")
     apt = (*sudo, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq")
     _run(*apt, "update")
-    _run(*apt, "install", "--yes", *packages)
+    _run(*apt, "install", "--yes", "--no-install-recommends", *packages)
 
 
 def _run(*command: str) -> None:

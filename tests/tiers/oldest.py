@@ -1,4 +1,4 @@
-"""Runs the default tier with the oldest versions that pyproject.toml allows, not compiled.
+"""Runs the default and slow tiers with the oldest versions that pyproject.toml allows, not compiled.
 
 python -m tests.tiers.oldest [--environment DIR] [OPTIONS OF PYTEST]
 """
@@ -15,6 +15,7 @@ from pathlib import Path
 from packaging.requirements import Requirement
 
 from tests.manual.generated import ROOT
+from tests.tiers.plugin import SLOW_SYSTEM_FILES
 
 
 def oldest_versions() -> list[str]:
@@ -45,7 +46,9 @@ def run_in(environment: Path, options: list[str]) -> int:
     (packages / "test_tools.pth").write_text("\n".join([str(ROOT), *tools]))
     variables = os.environ | {"PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}"}
     variables["RESPKV_COMPILED"] = "no"
-    pytest = [python, "-m", "pytest", "-q", "--tier=default", "-m", "not recent_redis_py"]
+    left_out = "recent_redis_py or system or reference or ecosystem"
+    pytest = [python, "-m", "pytest", "-q", "-m", f"not ({left_out})"]
+    pytest += [f"--ignore={name}" for name in SLOW_SYSTEM_FILES]
     return subprocess.call([*pytest, *options], cwd=ROOT, env=variables)
 
 

@@ -18,6 +18,7 @@ TIERS = {
     "ecosystem": "other people's applications, Node clients, the browser",
     "reference": "needs redis-server or its tools",
     "system": "real processes: signals, sockets, disks, TLS, the CLI",
+    "slow": "simulations, model checks and crash tests that take seconds of CPU time each",
 }
 RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`

@@ -35,6 +35,8 @@ ONE_OF_EACH = """
 @pytest.fixture
 def redis_programs(): pass
 def test_default(): pass
+@pytest.mark.slow
+def test_slow(): pass
 @pytest.mark.system
 def test_system(): pass
 @pytest.mark.system
@@ -64,7 +66,7 @@ def run(folder: Path, tests: str, *command: str, ci: str = "true") -> tuple[int,
         ((), ["default"]),
         (("-m", "reference"), ["reference"]),
         (("--tier", "system"), ["system"]),
-        (("test_it.py",), ["default", "system", "reference", "ecosystem"]),
+        (("test_it.py",), ["default", "slow", "system", "reference", "ecosystem"]),
     ],
 )
 def test_each_test_is_in_one_tier(tmp_path: Path, options: tuple[str], selected: list[str]) -> None:

@@ -1,8 +1,11 @@
 """A short run of the fuzzer; `python -m tests fuzz-parser --cases 1000000` is the long one."""
 
+import pytest
+
 from tests.wire.fuzz import Fuzzer
 
 
+@pytest.mark.slow
 def test_random_and_damaged_streams_do_no_harm() -> None:
     fuzzer = Fuzzer(seed=1)
     fuzzer.run(20_000)

@@ -133,6 +133,7 @@ def test_expiry_of_a_damaged_key(cluster):
     assert_repaired(cluster, leader)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
 @pytest.mark.parametrize(
     ("prefix", "fault"),

@@ -49,6 +49,7 @@ def assert_recovers(cluster: SimulatedReplicatedCluster, kept: list[str]) -> Non
         assert node.call("MGET", "after", *kept) == [VALUE] * (1 + len(kept))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("filler", "restarts"), [("data", False), ("data", True), ("another program", False)]
 )

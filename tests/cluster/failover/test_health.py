@@ -237,6 +237,7 @@ def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluste
     assert readiness(first) == readiness(second) == "ready"
 
 
+@pytest.mark.slow
 def test_a_restarted_node_is_ready_only_after_catching_up(nodes: SimulatedCluster) -> None:
     leader, node, _ = leader_first(nodes)
     node.kill()

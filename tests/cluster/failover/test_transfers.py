@@ -54,6 +54,7 @@ def test_the_log_is_kept_under_writes_while_the_receiver_is_briefly_silent(
     assert cluster.leader() is leader
 
 
+@pytest.mark.slow
 def test_an_abandoned_transfer_starts_again_and_leaves_no_file(transferring: Scene) -> None:
     cluster, leader, follower = transferring
 

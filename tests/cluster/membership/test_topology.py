@@ -65,6 +65,7 @@ def test_a_joining_node_gets_its_share_and_a_removed_node_holds_nothing() -> Non
         topology.add(member(0))
 
 
+@pytest.mark.slow
 def test_a_join_moves_little_more_than_the_new_nodes_share() -> None:
     rng = random.Random(1)
     ratios = []

@@ -1,6 +1,7 @@
 """One connection across several partitions: reply order, routing errors and logged commands."""
 
 import hiredis
+import pytest
 
 from tests.harness.simulated import SimulatedCluster
 
@@ -64,6 +65,7 @@ def test_a_cursor_is_read_as_redis_reads_it(cluster: SimulatedCluster) -> None:
     assert replies[4] == replies[5]
 
 
+@pytest.mark.slow
 def test_scan_with_a_huge_count_visits_one_partition_per_call(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     few = cluster.keys_led_by(node, 12, "few")

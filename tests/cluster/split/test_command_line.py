@@ -12,6 +12,7 @@ from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 
 
+@pytest.mark.slow
 def test_partitions_are_shown_planned_and_doubled(tmp_path, capsys):
     def partitions(*words, status=0):
         assert run(["partitions", *words, "--port", str(port)]) == status

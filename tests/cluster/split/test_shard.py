@@ -134,6 +134,7 @@ def test_connected_clients_get_right_answers_or_are_redirected():
         assert b"cluster" in follower.call("HELLO")
 
 
+@pytest.mark.slow
 def test_a_node_that_missed_it_serves_nothing_from_the_old_partition():
     with SimulatedReplicatedCluster(count=4) as cluster:
         fill(cluster)

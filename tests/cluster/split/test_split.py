@@ -24,6 +24,7 @@ def assert_filled(cluster, others=0):
     assert sum(node.call("DBSIZE") for node in cluster.running()) == len(KEYS) + others
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_writer_sees_no_error_and_no_long_pause(count):
     with one_partition(count=count) as cluster:
@@ -42,6 +43,7 @@ def test_a_writer_sees_no_error_and_no_long_pause(count):
         assert cluster.at_leader(b"INCR", UPPER) == written + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("victims", ["leader", "all"])
 @pytest.mark.parametrize("delay_ms", [0, 10, 16, 22, 120])
 def test_a_split_resumes_after_a_crash(victims, delay_ms):

@@ -415,6 +415,7 @@ def test_damaged_payloads_are_refused_or_are_values(
     try_body(bytes(body))
 
 
+@pytest.mark.slow
 @settings(deadline=None)  # two dozen keyspaces each
 @given(st.binary(max_size=200))
 def test_any_bytes_are_refused_or_are_values(body: bytes) -> None:

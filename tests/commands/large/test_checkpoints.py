@@ -82,6 +82,7 @@ def reopen(keyspace: Keyspace) -> Keyspace:
     return finish(opening_checkpoint(keyspace.backing.another(), "saved"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_checkpoint_has_the_value_from_its_start(keyspace: Keyspace, name: str) -> None:
     fills, changes = [each.split(";") for each in WORKLOADS[name]]

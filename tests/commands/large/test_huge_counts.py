@@ -19,6 +19,7 @@ NUMBERS = [b"%d" % number for number in range(COUNT)]
 SCORED = [word for number in NUMBERS for word in (number, b"m" + number)]
 
 
+@pytest.mark.slow
 @shared
 @given(
     st.integers(0, 1 << 62),

@@ -85,6 +85,7 @@ def test_a_replaced_keyspace_is_not_read() -> None:
         finish(steps)
 
 
+@pytest.mark.slow
 def test_many_keys_that_are_not_cached(tmp_path: Path) -> None:
     options = "--cache-memory", "100kb", "--enable-debug-command", "yes"
     keys = [b"key:%d" % number for number in range(21_000)]

@@ -56,6 +56,7 @@ def test_replies_are_those_of_redis(reference: Reference, served: Served, resp: 
     assert served.call([b"LLEN", b"list"], resp) == b":%d\r\n" % (COUNT + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "reading", [b"KEYS *", b"SORT list BY w_*", b"SCAN 0 COUNT 30000 MATCH w*"]
 )

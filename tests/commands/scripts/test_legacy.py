@@ -35,6 +35,7 @@ def _digest_of(keyspace: Keyspace) -> str:
     return digest.value().hex()[:12]
 
 
+@pytest.mark.slow
 def test_legacy_script_entries_replay_to_the_recorded_digests() -> None:
     recorded = json.loads(Path(__file__).with_name("released_scripts.json").read_text())
     keyspace = Keyspace()

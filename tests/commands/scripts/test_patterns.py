@@ -234,6 +234,7 @@ HOSTILE: Final = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("script", HOSTILE)
 def test_killing_a_script_interrupts_a_pattern_match(script: str, handlers: Ours) -> None:
     argv: Argv = [b"EVAL", script.encode(), b"0"]

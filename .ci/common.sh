@@ -1,0 +1,106 @@
+# What .ci/run and .ci/full share. Sourcing this installs the Debian packages that the compiled build
+# needs, and changes to a fresh clone of the last commit.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# Tests start hundreds of processes: without cached bytecode, each would compile every module.
+unset PYTHONDONTWRITEBYTECODE
+export PIP_COMPILE=0 # most installed modules are never imported
+export CI=true       # an unlisted skip fails, and a timeout is retried once: see docs/testing.md
+export python=.venv/bin/python
+
+# Debian's interpreter is built with profile-guided optimization, unlike most that are built locally.
+[[ ! -x /usr/bin/python3 ]] || PATH=/usr/bin:$PATH
+
+# step TITLE COMMAND...: runs and times the command. The limit only ends a hung step.
+step() {
+    local TIMEFORMAT="--- %0R s (CPU: %0U s user, %0S s system): $1"
+    printf '\n=== %s\n' "$1"
+    time timeout --kill-after=30 3600 "${@:2}" || on_failure "$1"
+}
+
+# on_failure TITLE: a script that continues after a failed step redefines this.
+on_failure() {
+    echo "failed: $1"
+    exit 1
+}
+
+# Leaves this job only the CPU time that no test wants. Linux may divide the CPU among sessions
+# first, and each server has its own, so the session's priority is lowered too.
+when_idle() {
+    renice -n 19 -p $$ >/dev/null
+    { chrt --idle -p 0 $$ && echo 19 >/proc/$$/autogroup; } 2>/dev/null || true
+}
+
+# start FUNCTION [when_idle]: runs it as a background job, in a new session.
+declare -A running
+start() {
+    setsid bash -euo pipefail -c "$(declare -f); ${2:-:}; $1" >"$scratch/$1.log" 2>&1 &
+    running[$1]=$!
+}
+
+# finish FUNCTION: waits for its job, prints its output, and fails if the job did.
+finish() {
+    local status=0 since=$SECONDS
+    wait "${running[$1]}" || status=$?
+    unset "running[$1]"
+    cat "$scratch/$1.log"
+    printf -- '--- %s s: waiting for %s\n' $((SECONDS - since)) "$1"
+    return "$status"
+}
+
+clean_up() {
+    for job in "${running[@]}"; do
+        # The child is a step's `timeout`, which passes the signal on.
+        kill "$job" $(cat "/proc/$job/task/$job/children") || true
+    done 2>/dev/null
+    rm -rf "$scratch"
+}
+
+# Creates .venv, in which respkv is this clone.
+install_tools() {
+    step "the environment" bash -c \
+        'python3 -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e ".[test]"'
+}
+
+# Builds the wheel that `pip install .` would install. It has its own clone, so it can run as a job.
+compile() {
+    git clone -q . ../compile
+    RESPKV_COMPILE=1 PIP_CONSTRAINT=$PWD/.ci/constraints.txt step "the compilation" bash -c \
+        'cd ../compile && python3 -m venv .venv && .venv/bin/pip wheel -q --no-deps -w ../wheel .'
+}
+
+# From here on, every server and tool that a test starts is compiled.
+use_compiled_build() {
+    finish compile
+    $python -m tests.tiers.compiled ../wheel/*.whl
+}
+
+# compare_with RELEASE
+compare_with() {
+    step "release $1 gives the same state for the same log" \
+        $python -m tests.compare_releases --released "$1"
+    step "the log of release $1 is replayed" $python -m tests.compare_replay --released "$1"
+    step "nodes of release $1 are upgraded under load, and go back" \
+        $python -m tests rolling-upgrade --released "$1"
+}
+
+missing=()
+command -v git >/dev/null || missing+=(git)
+command -v cc >/dev/null || missing+=(gcc)
+python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))' 2>/dev/null) || true
+[[ -f $headers/Python.h ]] || missing+=(python3-dev)
+if ((${#missing[@]})); then
+    export DEBIAN_FRONTEND=noninteractive
+    apt-get update -qq
+    apt-get install -y -qq --no-install-recommends ca-certificates libc6-dev "${missing[@]}" >/dev/null
+fi
+
+export scratch
+scratch=$(mktemp -d)
+trap clean_up EXIT
+# Start with an empty cache, so that a test outside the reference tier cannot silently use redis-server.
+export XDG_CACHE_HOME=$scratch/cache
+git clone -q . "$scratch/respkv"
+cd "$scratch/respkv"

@@ -1,0 +1,39 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    container:
+      image: debian:12
+      options: --init # reaps the orphans of killed servers
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates git python3
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the released versions are taken from the history
+          persist-credentials: false
+      - run: chown -R root . # git refuses a clone that another user owns
+      - run: .ci/full
+
+  new-seeds:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: python3 -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e .
+      - run: |
+          first=$((100000 + GITHUB_RUN_NUMBER * 1000))
+          .venv/bin/python -m tests.simulation --seeds "$first..$((first + 999))"
