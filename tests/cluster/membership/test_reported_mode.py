@@ -48,7 +48,7 @@ def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
         cluster.start(*cluster.nodes)
         joined = cluster.start_joining_node()
         cluster.advance(2)
-        cluster.leader().call("RESPKV.MEMBERS", "ADD", joined)
+        cluster.nodes[0].call("RESPKV.MEMBERS", "ADD", joined)
         wait_until(lambda: cluster.nodes[-1].machine.booted)
         cluster.advance(2)
         assert {node.machine.member.view.semantics > 6 for node in cluster.nodes} == {True}
