@@ -12,7 +12,7 @@ from redis.asyncio.connection import parse_url
 
 from respkv.client.connections import Address, Rotation, connection_class, retries_of
 from respkv.client.namespaces import with_retried_pipelines
-from respkv.client.queued import Queued, is_part_of_request
+from respkv.client.queued import Queued, grouped, is_part_of_request, ungrouped
 from respkv.client.request import (
     RETRY_SECONDS,
     Name,
@@ -103,9 +103,19 @@ async def _execute(
 class Pipeline(redis.asyncio.client.Pipeline):
     """A pipeline or transaction that is one request."""
 
+    group: Name | None = None  # set while all commands are sent as one
+
     async def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
         return await _execute(self, super().execute, *args, **options)
+
+    async def _execute_pipeline(
+        self, connection: Any, commands: Any, *args: Any, **options: Any
+    ) -> Any:
+        replies = await super()._execute_pipeline(
+            connection, grouped(self, commands), *args, **options
+        )
+        return ungrouped(self, commands, replies)
 
 
 class ClusterPipeline(redis.asyncio.cluster.ClusterPipeline):

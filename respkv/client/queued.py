@@ -39,6 +39,29 @@ def _can_be_grouped(commands: list[Any]) -> bool:
     return sum(sizes) <= PIPELINE_BYTES_MAX
 
 
+def grouped(pipeline: Any, commands: list[Any]) -> list[Any]:
+    """Return what to send for a pipeline's commands: one RESPKV.PIPELINE, if it has a group.
+
+    The pipeline's own queue keeps the commands, because monitoring libraries read it. They would
+    otherwise report one unknown command, and take all its values for a key, which they do not redact.
+    """
+    if pipeline.group is None:
+        return commands
+    return [((pipeline.group, [(str(args[0]), *args[1:]) for args, _ in commands]), {})]
+
+
+def ungrouped(pipeline: Any, commands: list[Any], replies: list[Any]) -> list[Any]:
+    """Return a reply for each command, or else the only reply, which refuses the group."""
+    if pipeline.group is None or not isinstance(replies[0], list):
+        return replies
+    own: list[Any] = replies[0]
+    callbacks = pipeline.response_callbacks
+    for position, (args, options) in enumerate(commands):
+        if args[0] in callbacks and not isinstance(own[position], Exception):
+            own[position] = callbacks[args[0]](own[position], **options)
+    return own
+
+
 class Queued:
     """Makes a pipeline's commands those of a request, and keeps a copy of them."""
 
@@ -84,10 +107,8 @@ class Queued:
     def begin_attempt(self) -> None:
         """Queue the commands again, unless this is the first attempt or they are still there."""
         pipeline = self._pipeline
-        if self._group:
-            commands = [(str(args[0]), *args[1:]) for args, _ in self._calls]
-            pipeline.command_stack = [((self._group, commands), {})]
-        elif self._is_spent and not _queue_of(pipeline):
+        pipeline.group = self._group
+        if self._is_spent and not _queue_of(pipeline):
             if self._request.is_watching and not self._calls:
                 raise exceptions.WatchError("The connection was lost while watching keys")
             if self._is_explicit:
@@ -106,7 +127,7 @@ class Queued:
             RedisError: a lost connection that a cluster client has put among the replies.
         """
         if self._group:
-            return self._end_group(replies[0])
+            return self._end_group(replies)
         errors = [reply for reply in replies if isinstance(reply, Exception)]
         for error in filter(is_transient, errors):
             raise error
@@ -126,14 +147,11 @@ class Queued:
         self._unanswered = [at for at in later if at in expired or names[at].kind is Kind.READ]
         return False
 
-    def _end_group(self, reply: Any) -> bool:
-        if isinstance(reply, list):
-            callbacks = self._pipeline.response_callbacks
-            for position, ((name, *_), options) in enumerate(self._calls):
-                if name in callbacks and not isinstance(reply[position], Exception):
-                    reply[position] = callbacks[name](reply[position], **options)
-            self._replies = reply
+    def _end_group(self, replies: list[Any]) -> bool:
+        if len(replies) == len(self._calls):
+            self._replies = replies
             return True
+        (reply,) = replies
         if reply is not None and self._request.is_in_doubt:
             raise reply if str(reply).startswith("ONCE") else unknown_outcome(str(reply))
         self._request.is_in_doubt = False  # null: no attempt has run, and none will
@@ -141,9 +159,8 @@ class Queued:
         return False
 
     def close(self) -> None:
-        """Undo the grouping of commands that are still queued, because there was no connection."""
-        if self._group and self._pipeline.command_stack:
-            self._pipeline.command_stack = self._calls
+        """End the grouping: the pipeline may be used again."""
+        self._pipeline.group = None
 
     def replies(self, raise_on_error: bool) -> list[Any]:
         """Return the replies, or raise the first error among them as redis-py would."""

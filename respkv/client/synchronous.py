@@ -14,7 +14,7 @@ from redis.connection import parse_url
 
 from respkv.client.connections import Rotation, connection_class, retries_of
 from respkv.client.namespaces import with_retried_pipelines
-from respkv.client.queued import Queued, is_part_of_request
+from respkv.client.queued import Queued, grouped, is_part_of_request, ungrouped
 from respkv.client.request import (
     RETRY_SECONDS,
     Name,
@@ -110,9 +110,15 @@ def _execute(
 class Pipeline(redis.client.Pipeline):
     """A pipeline or transaction that is one request."""
 
+    group: Name | None = None  # set while all commands are sent as one
+
     def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
         return _execute(self, super().execute, *args, **options)
+
+    def _execute_pipeline(self, connection: Any, commands: Any, *args: Any, **options: Any) -> Any:
+        replies = super()._execute_pipeline(connection, grouped(self, commands), *args, **options)
+        return ungrouped(self, commands, replies)
 
 
 class _Routing(redis.cluster.RedisCluster):

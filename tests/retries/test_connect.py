@@ -18,6 +18,7 @@ import respkv
 import respkv.node.commands
 from respkv.client.commands import KEYLESS_READS, SIMPLE_WRITES, Kind, kind_of
 from respkv.client.url import split_url
+from respkv.client.versions import check_redis_py
 from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, WRITE
 from respkv.node.frontend.once_pipeline import NOT_SIMPLE
@@ -389,3 +390,14 @@ def test_counting_and_mirroring_through_a_leader_kill(tmp_path: Path) -> None:
 @pytest.mark.system
 def test_the_example_in_the_manual() -> None:
     exec(examples("retries.md"), {})
+
+
+def test_methods_that_a_library_has_wrapped_pass_the_check_of_redis_py(lossy, monkeypatch):
+    def wrapped(original: Any) -> Any:
+        return lambda *args, **options: original(*args, **options)
+
+    for kind in (redis.Redis, redis.RedisCluster, redis.asyncio.Redis, redis.asyncio.RedisCluster):
+        monkeypatch.setattr(kind, "execute_command", wrapped(kind.execute_command))
+    check_redis_py.__wrapped__()
+    lossy.proxy.lose(b"INCRBY")
+    assert lossy.wait(lossy.client.incr("n")) == 1

@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from tests.applications.search.packages import install_search_libraries
+from tests.applications.search.packages import install_search_libraries, installed
 from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import (
     CONDA_PEERS,
@@ -49,6 +49,7 @@ def fetch_for(tier: str) -> None:
     if tier == "ecosystem":
         _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
         install_search_libraries()
+        installed(ROOT / "tests/retries/requirements-monitoring.txt")
 
 
 def _fetch_newer_references() -> None:

@@ -20,10 +20,10 @@ OVERRIDES = {  # by program
 
 def install_search_libraries() -> None:
     for requirements in (COMMON, *OVERRIDES.values()):
-        _installed(requirements)
+        installed(requirements)
 
 
-def _installed(requirements: Path) -> Path:
+def installed(requirements: Path) -> Path:
     """Return a folder with exactly these packages, installing them on first use."""
     digest = hashlib.sha256(requirements.read_bytes()).hexdigest()[:12]
     folder = cache_folder() / f"packages-{sys.implementation.cache_tag}-{digest}"
@@ -44,7 +44,7 @@ def _environment(*requirements: Path) -> dict[str, str]:
     # These could turn on tracing, or name another server.
     ignored = ("LANGCHAIN_", "LANGSMITH_", "REDIS_")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
-    path = os.pathsep.join(str(_installed(each)) for each in requirements)
+    path = os.pathsep.join(str(installed(each)) for each in requirements)
     return inherited | {"PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"}
 
 
