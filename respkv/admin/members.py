@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from respkv.admin.formatting import megabytes, plural
@@ -21,16 +22,17 @@ def fetch_membership(target: Target) -> dict[str, Any]:
     """Return the member list, with move progress and partition sizes merged from all nodes.
 
     Only a partition's leader knows the progress of its move or split, so every node is queried.
+    A node's own topology may be stale, so the newest one counts.
 
     Raises:
         Refused, Unreachable: the query to `target` failed.
     """
-    membership = target.call_json("RESPKV.MEMBERS")
+    reports = [target.call_json("RESPKV.MEMBERS")]
     for node in target.live_nodes():
-        try:
-            report = node.call_json("RESPKV.MEMBERS")
-        except (Refused, Unreachable):
-            continue  # the new leaders of its partitions report them
+        with suppress(Refused, Unreachable):  # the new leaders of its partitions report them
+            reports.append(node.call_json("RESPKV.MEMBERS"))
+    membership = max(reports, key=lambda each: int(each["version"]))
+    for report in reports:
         membership["moves"].update(report["moves"])
         membership["bytes"].update(report["bytes"])
         split = report.get("split")
@@ -61,15 +63,20 @@ def submit_change(
         sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 
-def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+def wait_for_moves(
+    target: Target, deadline: float, show: Callable[[str], None], version: int = 0
+) -> dict[str, Any]:
     """Wait until splits and moves have finished and leaving nodes are gone; return the members.
+
+    A topology from before a change has nothing to wait for either. The node that took the request
+    has learned the new one by its reply. For any other `target`, pass that topology's `version`.
 
     Raises:
         NotDone: `deadline` has passed; the moves continue in the background.
         Unreachable: `target` does not respond.
     """
     try:
-        return _follow_moves(target, deadline, show)
+        return _follow_moves(target, deadline, show, version)
     except KeyboardInterrupt:
         show("the operation continues in the background; respkv cluster cancel stops it")
         raise
@@ -80,10 +87,19 @@ def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None])
         ) from None
 
 
-def _follow_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+def _follow_moves(
+    target: Target, deadline: float, show: Callable[[str], None], version: int
+) -> dict[str, Any]:
     last_line, shown_at, progress = "", 0.0, MoveProgress()
     while True:
         membership = fetch_membership(target)
+        if membership["version"] < version:
+            sleep_before_retry(
+                deadline,
+                f"{target.host}:{target.port} has not learned of the change, which continues in the "
+                "background; run respkv cluster check against another node",
+            )
+            continue
         leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
         split = membership.get("split")  # releases before 0.4.0 lack the field
         if not (membership["moving"] or leaving or split):

@@ -62,7 +62,7 @@ def confirmed_owner(target: Target, key: str) -> dict[str, Any]:
 def _owner_after_read(target: Target, key: str) -> dict[str, Any]:
     with target.connect() as client:
         leaderless = {**fetch_owner(client, key), "owner": None}
-    with target.with_timeout(READ_TIMEOUT_SECONDS).connect() as client:
+    with target.with_timeout(READ_TIMEOUT_SECONDS).connect_linearizable() as client:
         try:
             client.call("TYPE", key)
         except Refused as refusal:  # otherwise MOVED, or a user who may not read the key

@@ -16,6 +16,7 @@ from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
 from respkv.node.host.container_address import recorded_options
 from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.refusals import is_leaderless
 
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
@@ -75,13 +76,17 @@ class _Options:
             raise ValueError(f"option {name} requires a number, not '{value}'") from None
 
 
+def _connect(options: _Options) -> RespClient:
+    timeout = min(2.0, options.timeout)
+    return RespClient(
+        options.host, options.port, options.password, timeout, options.context, options.user
+    )
+
+
 def _call(options: _Options, *argv: str) -> str:
     """Return the reply to a command, or the error message if the command fails."""
-    timeout = min(2.0, options.timeout)
     try:
-        with RespClient(
-            options.host, options.port, options.password, timeout, options.context, options.user
-        ) as client:
+        with _connect(options) as client:
             return client.call_text(*argv)
     except (Refused, Unreachable) as error:
         return str(error)
@@ -89,7 +94,7 @@ def _call(options: _Options, *argv: str) -> str:
 
 def _info(options: _Options) -> tuple[Fields, str]:
     """Return the health fields of INFO and an empty string, or no fields and the error message."""
-    reply = _call(options, "INFO", "persistence", "respkv")
+    reply = _call(options, "INFO", "persistence", "respkv", "cluster")
     fields = parse_info(reply)
     return (fields, "") if "aof_last_write_status" in fields else ({}, reply)
 
@@ -120,7 +125,22 @@ def _ready(options: _Options) -> tuple[bool, str]:
         return False, reply
     fields, refusal = _info(options)
     reason = "" if refusal.startswith("NOPERM ") else refusal or not_ready_reason(fields)
+    if not reason and fields.get("cluster_enabled") == "0" and int(fields.get("nodes", 1)) > 1:
+        reason = _unconfirmed_reason(options)
     return not reason, reason or "ready"
+
+
+def _unconfirmed_reason(options: _Options) -> str:
+    """Return why a linearizable read fails, if it does: INFO shows a lost quorum only later."""
+    try:
+        with _connect(options) as client:
+            client.read_linearizably()
+            client.call("DBSIZE")
+    except Refused as refusal:
+        return str(refusal) if is_leaderless(refusal) else ""
+    except Unreachable as error:
+        return f"no leader has confirmed a read: {error}"
+    return ""
 
 
 def _health_without_login(options: _Options) -> tuple[bool, str] | None:

@@ -558,7 +558,8 @@ _OPTIONS: Final = (
         "no",
         parsers.yes_no,
         True,
-        "in replicated mode, let followers serve reads locally; the results may be stale",
+        "let followers serve the reads of new connections locally, as after READONLY; the results may "
+        "be stale",
     ),
     Option(
         "report-cluster",

@@ -57,11 +57,17 @@ class Server:
         self._seed = seed
         self._variable = variable  # of the environment, that may hold the password
         self._known: list[Address] = [(seed.host, seed.port)]
+        self._may_be_respkv = True  # until its INFO has shown otherwise
 
     def connect(self, address: Address, seconds: float = SOCKET_SECONDS) -> RespClient:
-        """Return a connection with binary replies, which the caller must close."""
+        """Return a connection with binary replies, which the caller must close.
+
+        At respkv, its reads are linearizable. Other servers would only log a refused command.
+        """
+        node = self._seed.peer(*address).with_timeout(seconds)
+        connect = node.connect_linearizable if self._may_be_respkv else node.connect
         with self.explaining():
-            return self._seed.peer(*address).with_timeout(seconds).connect(binary=True)
+            return connect(binary=True)
 
     def call(self, address: Address, *argv: str) -> Any:
         """Run a command on a new connection; raises like `explaining`."""
@@ -69,8 +75,11 @@ class Server:
             return client.call(*argv)
 
     def info(self, address: Address, section: str) -> dict[str, str]:
-        """Return the fields of a section of INFO."""
-        return parse_info(self.call(address, "INFO", section).decode(errors="replace"))
+        """Return the fields of a section of INFO, which may be stale at a follower."""
+        node = self._seed.peer(*address).with_timeout(SOCKET_SECONDS)
+        with self.explaining(), node.connect(binary=True) as client:
+            reply: Any = client.call("INFO", section)
+        return parse_info(reply.decode(errors="replace"))
 
     def indexes(self, address: Address) -> Definitions | None:
         """Return the definitions of the search indexes; None if the server does not reveal them."""
@@ -94,6 +103,7 @@ class Server:
 
     def _shards_at(self, asked: Address) -> list[Shard]:
         info = self.info(asked, "default")
+        self._may_be_respkv = "respkv_version" in info
         if "sentinel_masters" in info:
             masters = [
                 parse_info_value(text) for name, text in info.items() if name.startswith("master")

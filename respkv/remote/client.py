@@ -9,9 +9,8 @@ import hiredis
 from hiredis import ReplyError
 
 from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
-from respkv.remote.refusals import (
-    is_cluster_disabled,
-)
+from respkv.remote.linearizable import READWRITE, is_harmless
+from respkv.remote.refusals import is_cluster_disabled
 
 if TYPE_CHECKING:  # slow to import, and needed only with TLS
     import ssl
@@ -70,6 +69,14 @@ class RespClient:
                 self.call("AUTH", *filter(None, [user]), password)
             except BaseException:
                 self.close()
+                raise
+
+    def read_linearizably(self) -> None:
+        """Have later reads see every acknowledged write, or fail; raises like `call`."""
+        try:
+            self.call(READWRITE)
+        except Refused as refusal:
+            if not is_harmless(refusal):
                 raise
 
     def call(self, *argv: str) -> Reply:

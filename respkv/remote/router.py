@@ -26,6 +26,8 @@ Result = TypeVar("Result")
 class Router:
     """Connections to the nodes of a deployment, and which of them serves each key.
 
+    All reads of data are linearizable.
+
     Raises:
         Refused, Unreachable: the node at `seed` cannot be queried.
     """
@@ -50,7 +52,7 @@ class Router:
         """Return the connection to a node, with the current database selected."""
         if address not in self._clients:
             target = self._seed.peer(*address).with_timeout(SOCKET_SECONDS)
-            self._clients[address] = target.connect(binary=True)
+            self._clients[address] = target.connect_linearizable(binary=True)
             if self._db:
                 self._clients[address].call("SELECT", str(self._db))
         return self._clients[address]

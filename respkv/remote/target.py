@@ -39,6 +39,16 @@ class Target:
             self.host, self.port, self.password, self.timeout, self.tls, self.user, binary
         )
 
+    def connect_linearizable(self, binary: bool = False) -> RespClient:
+        """Like `connect`, for a caller that reads data; see `linearizable.py`."""
+        client = self.connect(binary)
+        try:
+            client.read_linearizably()
+        except BaseException:
+            client.close()
+            raise
+        return client
+
     def peer(self, host: str, port: int) -> "Target":
         """Return a target for another node of the cluster, with the same credentials."""
         return Target(host, port, self.password, tls=self.tls, user=self.user)

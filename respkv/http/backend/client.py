@@ -71,6 +71,13 @@ class Nodes:
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
         self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
         self.tickets: Tickets | None = None
+        self._is_linearizable = False  # otherwise reads follow the node's `replica-reads`
+
+    def linearizable(self) -> "Nodes":
+        """Return this client, for reads from which a route concludes something."""
+        nodes = copy.copy(self)
+        nodes._is_linearizable = True
+        return nodes
 
     def with_tickets(self, tickets: Tickets) -> "Nodes":
         """Return a client on the same connections, for one request with an Idempotency-Key."""
@@ -236,7 +243,9 @@ class Nodes:
                     if slot is None and topology.is_cluster:
                         slot = _slot_of(commands)
                     address, is_sent = topology.node_for(slot), True
-                    replies = await self.pool.exchange(address, sent, is_atomic)
+                    replies = await self.pool.exchange(
+                        address, sent, is_atomic, self._is_linearizable
+                    )
                 except OSError as error:
                     topology.avoid(address)
                     if is_sent and isinstance(error, OutcomeUnknown) and _may_write(commands):

@@ -15,6 +15,7 @@ from redis.exceptions import ResponseError
 
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.problems import Unauthorized
+from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
 
 Word = bytes | str | int
@@ -156,7 +157,8 @@ class Pool:
         self.login = login
         self._tls = tls
         self._open: set[Connection] = set()
-        self._idle: defaultdict[Address, list[Connection]] = defaultdict(list)
+        # By node, and by whether their reads are linearizable despite `replica-reads`
+        self._idle: defaultdict[tuple[Address, bool], list[Connection]] = defaultdict(list)
         self._capacity: defaultdict[Address, asyncio.Semaphore] = defaultdict(
             lambda: asyncio.Semaphore(CONNECTIONS_MAX)
         )
@@ -168,7 +170,7 @@ class Pool:
         """Whether a connection is open, which shows that its node still accepts the login."""
         return any(connection.is_open for connection in self._open)
 
-    async def connect(self, address: Address) -> Connection:
+    async def connect(self, address: Address, is_linearizable: bool = False) -> Connection:
         """Open a connection outside the pool, which the caller must close.
 
         Raises:
@@ -180,6 +182,8 @@ class Pool:
             _, connection = await loop.create_connection(Connection, *address, ssl=self._tls)
         try:
             await self._log_in(connection)
+            if is_linearizable:
+                await _read_linearizably(connection)
         except BaseException:
             connection.close()
             raise
@@ -200,7 +204,11 @@ class Pool:
             raise Unauthorized()
 
     async def exchange(
-        self, address: Address, commands: Sequence[Sequence[Word]], is_atomic: bool = False
+        self,
+        address: Address,
+        commands: Sequence[Sequence[Word]],
+        is_atomic: bool = False,
+        is_linearizable: bool = False,
     ) -> list[Any]:
         """Send commands once, and return their replies; if `is_atomic`, only that of the last, EXEC.
 
@@ -213,9 +221,9 @@ class Pool:
             await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
         else:
             await capacity.acquire()
-        connection = None
+        connection, idle = None, self._idle[address, is_linearizable]
         try:
-            connection = self._take_idle(address) or await self.connect(address)
+            connection = self._take_idle(idle) or await self.connect(address, is_linearizable)
             self._open.add(connection)
             if is_atomic:
                 replies = [await _transaction(connection, commands)]
@@ -228,7 +236,7 @@ class Pool:
             raise
         finally:
             capacity.release()
-        self._put_back(address, connection)
+        self._put_back(idle, connection)
         return replies
 
     async def call(self, address: Address, *argv: Word) -> Any:
@@ -240,8 +248,7 @@ class Pool:
         self._is_closed = True
         self._trim(0)
 
-    def _take_idle(self, address: Address) -> Connection | None:
-        idle = self._idle[address]
+    def _take_idle(self, idle: list[Connection]) -> Connection | None:
         while idle:
             connection = idle.pop()
             if connection.is_open:
@@ -249,8 +256,8 @@ class Pool:
             self._open.discard(connection)
         return None
 
-    def _put_back(self, address: Address, connection: Connection) -> None:
-        self._idle[address].append(connection)
+    def _put_back(self, idle: list[Connection], connection: Connection) -> None:
+        idle.append(connection)
         if self._is_closed:
             self._trim(0)
         elif self._trimming is None:
@@ -265,6 +272,15 @@ class Pool:
     def _discard(self, connection: Connection) -> None:
         connection.close()
         self._open.discard(connection)
+
+
+async def _read_linearizably(connection: Connection) -> None:
+    try:
+        reply = await connection.call(READWRITE)
+    except OutcomeUnknown as error:
+        raise ConnectionError(str(error)) from None
+    if isinstance(reply, ResponseError) and not is_harmless(reply):
+        raise ConnectionError(str(reply))
 
 
 async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]]) -> Any:

@@ -29,7 +29,7 @@ class DevWriter:
     def __init__(self, nodes: Nodes) -> None:
         self.acknowledged = 0
         self.lost = 0
-        self._nodes = nodes
+        self._nodes = nodes.linearizable()  # a stale read would count as lost writes
         self._asked = 0.0
         self._task: asyncio.Task[None] | None = None
 

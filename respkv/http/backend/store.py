@@ -1,7 +1,8 @@
 """Key operations of the REST API: reads with ETags, and conditional writes.
 
 An ETag is the SHA-1 of the stored value. A Lua script checks the preconditions and writes
-atomically on the key's leader, so only one of two writers that saw the same value succeeds.
+atomically on the key's leader, so only one of two writers that saw the same value succeeds. A
+write that depends on a read makes that read linearizable, or it could fail for a stale reason.
 """
 
 import hashlib
@@ -164,7 +165,7 @@ async def create(
     if conditions == _IF_MISSING:
         raise _precondition_failed(conditions, True)
     if conditions is not ALWAYS:
-        stored = await read(nodes, key)
+        stored = await read(nodes.linearizable(), key)
         if not conditions.hold(stored.tag if stored else None):
             raise _precondition_failed(conditions, stored is not None)
     return False
@@ -181,7 +182,7 @@ async def merge(
     """
     deadline = time.monotonic() + RETRY_SECONDS
     while time.monotonic() < deadline:
-        before = await read(nodes, key)
+        before = await read(nodes.linearizable(), key)
         if before is None:
             raise missing()
         if not conditions.hold(before.tag):
@@ -263,7 +264,7 @@ async def _compare_and_write(
     """Write conditionally for a user who may not run scripts. That works only on strings."""
     name, *arguments = command
     while True:
-        before = await read(nodes, key)
+        before = await read(nodes.linearizable(), key)
         if not conditions.hold(before.tag if before else None):
             return -1 if before else -2
         if before is None:

@@ -72,6 +72,7 @@ async def follow_feed(request: Request) -> Response:
 
 
 async def _list_streams(nodes: Nodes) -> tuple[list[bytes], list[StreamStatus]]:
+    nodes = nodes.linearizable()
     for _ in range(LIST_ATTEMPTS):
         names = await nodes.call(FEED, "STREAMS")
         try:

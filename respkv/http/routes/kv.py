@@ -11,7 +11,7 @@ from respkv.http.backend import store
 from respkv.http.codec.bodies import TTL_SECONDS_MAX, patch_of_body, ttl_ms_of, value_of_body
 from respkv.http.codec.offload import offload
 from respkv.http.codec.values import dumps, text_or_base64
-from respkv.http.preconditions import conditions_of
+from respkv.http.preconditions import ALWAYS, conditions_of
 from respkv.http.problems import Problem
 from respkv.http.routes.common import (
     JSON,
@@ -103,7 +103,8 @@ async def read_key(request: Request) -> Response:
     """
     options_of(request)
     conditions = conditions_of(request.scope)
-    stored = await store.read(nodes_of(request), rest_of_path(request, "/kv/"))
+    nodes = nodes_of(request) if conditions is ALWAYS else nodes_of(request).linearizable()
+    stored = await store.read(nodes, rest_of_path(request, "/kv/"))
     if stored is None:
         raise store.missing()
     headers = _headers(stored.tag)

@@ -77,12 +77,18 @@ class Destination:
 
     def has_feed(self) -> bool:
         """Return whether it is a respkv whose feed is on, as the source is."""
-        with self._server.explaining(), suppress(Refused):
-            return bool(self._client.pipeline([(FEED, b"STATUS", FEED_NAME)])[0])
-        return False
+        with self._server.explaining():
+            try:
+                return bool(self._call(FEED, b"STATUS", FEED_NAME))
+            except Refused as refusal:
+                if is_transient(refusal):
+                    raise
+                return False
 
     def databases(self) -> set[int]:
         """Return the databases that have keys."""
+        if self._version is None:
+            self.run(0, [(b"DBSIZE",)])  # a follower of respkv catches up for it, not for INFO
         (info,) = self.run(0, [(b"INFO", b"keyspace")])
         return {int(name[2:]) for name in parse_info(info.decode()) if name.startswith("db")}
 

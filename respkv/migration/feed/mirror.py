@@ -72,6 +72,8 @@ class Mirror:
 
     def catch_up(self) -> None:
         """Return once the destination has every write that was acknowledged before this call."""
+        # A server that has grown into replicated mode had refused READWRITE on these connections.
+        self._source.close()
         end = Cursor(NOW, self._source.require_on())
         while self._scans or not self._cursor.has_reached(end):
             self.step()
