@@ -9,7 +9,7 @@ PYTEST_DONT_REWRITE: without this, pytest warns if respkv was imported before it
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from respkv.compiled import use_compiled_modules
+from respkv.compiled import has_compiled_modules, use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
 __version__ = "0.5.0"
@@ -17,7 +17,7 @@ __version__ = "0.5.0"
 # cache; 8.x would promise Redis' modules.
 REDIS_VERSION = "7.4.0"
 
-is_compiled = use_compiled_modules()
+use_compiled_modules()
 
 if TYPE_CHECKING:
     from respkv.client.asynchronous import connect_async
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from respkv.embedded.cluster import Cluster, Node
     from respkv.embedded.group import Error
     from respkv.embedded.server import Server
+
+    is_compiled: bool
 else:
     _MODULE_OF = {
         "Cluster": "embedded.cluster",
@@ -37,6 +39,8 @@ else:
 
     def __getattr__(name: str) -> object:
         """Import public names lazily: every server and every pytest run imports this module."""
+        if name == "is_compiled":
+            return has_compiled_modules()
         if name == "testing":
             return import_module("respkv.testing")
         if name not in _MODULE_OF:

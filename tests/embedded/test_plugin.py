@@ -85,7 +85,7 @@ def test_run_passes_although_the_compiled_library_and_the_dependencies_are_broke
     (package.parent / "redis.py").write_text("raise ImportError")
     monkeypatch.setenv("PYTHONPATH", str(package.parent))
     monkeypatch.delenv("RESPKV_COMPILED", raising=False)
-    tests = "import respkv\ndef test(): assert respkv.is_compiled"
+    tests = "import respkv\ndef test(): assert not respkv.is_compiled"
     run(tests, "-W", "error").assert_outcomes(passed=1)
 
 
