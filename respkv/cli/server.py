@@ -26,6 +26,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.network.listener import check_can_listen
 from respkv.node.acl.files import UsersFile, declared_users
 from respkv.node.host.container_address import record_address
+from respkv.node.host.huge_pages import apply_disable_thp
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
@@ -93,6 +94,7 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -
     for warning in config.pop_warnings():
         logging.getLogger("respkv").warning("%s", warning)
     warn_of_appendfsync(config)
+    apply_disable_thp(config)  # inherited by child processes
     if system.sighup:
         signal.signal(system.sighup, signal.SIG_IGN)  # inherited by child processes
     requires_auth = (

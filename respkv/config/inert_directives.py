@@ -109,7 +109,6 @@ _IMMUTABLE: Final = """
     bgsave_cpulist text = ""
     bio_cpulist text = ""
     cluster-config-file text = nodes.conf
-    disable-thp yes-no = yes
     enable-module-command one-of no|yes|local = no
     enable-protected-configs one-of no|yes|local = no
     io-threads number 1 128 = 1

@@ -258,6 +258,13 @@ _OPTIONS: Final = (
         "memory for recently used values; the others are read from the data directory",
     ),
     Option(
+        "disable-thp",
+        "no",
+        parsers.yes_no,
+        False,
+        "on Linux, keep the server from using transparent huge pages, which make it faster",
+    ),
+    Option(
         "snapshot-log-bytes",
         "auto",
         parsers.size_or_auto,

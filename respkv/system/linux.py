@@ -22,6 +22,7 @@ from respkv.system.posix import Posix
 _libc: Final = ctypes.CDLL(None)
 _SYNC_FILE_RANGE_WRITE: Final = 2
 _PR_SET_PDEATHSIG: Final = 1
+_PR_SET_THP_DISABLE: Final = 41
 _M_ARENA_MAX: Final = -8
 _MADV_COLLAPSE: Final = 25  # since Linux 6.1
 _HUGE_PAGE_KB: Final = 2_048
@@ -39,6 +40,7 @@ class Linux(Posix):
     direct_flag = os.O_DIRECT
     has_sync_process = True
     _has_nowait = hasattr(os, "RWF_NOWAIT")
+    _wants_huge_pages = True
 
     def allocate(self, fd: int, size: int) -> None:
         os.posix_fallocate(fd, 0, size)
@@ -125,7 +127,15 @@ class Linux(Posix):
         if hasattr(_libc, "mallopt"):
             _libc.mallopt(_M_ARENA_MAX, 1)
 
+    def disable_huge_pages(self) -> None:
+        self._wants_huge_pages = False
+        arguments = map(ctypes.c_ulong, (1, 0, 0, 0))  # the kernel checks the unused ones
+        if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_THP_DISABLE, *arguments):
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
     def use_huge_pages(self) -> None:
+        if not self._wants_huge_pages:
+            return
         with suppress(OSError):
             with open("/sys/kernel/mm/transparent_hugepage/enabled") as setting:
                 if "[never]" in setting.read():  # MADV_COLLAPSE would disregard it

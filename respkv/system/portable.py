@@ -178,6 +178,13 @@ class System(ABC):
     def use_huge_pages(self) -> None:
         """Move this process's densely used memory to huge pages; the system may ignore this."""
 
+    def disable_huge_pages(self) -> None:
+        """Keep this process and its children from getting transparent huge pages.
+
+        Raises:
+            OSError: the system refuses; `use_huge_pages` then still does nothing.
+        """
+
     def resident_bytes(self) -> int:
         """Return this process's resident set size; 0: unknown."""
         return 0

@@ -90,6 +90,7 @@ def known_to(server: BytesClient) -> set[bytes]:
 OTHER_DEFAULTS = {
     b"appendfsync", b"appendonly", b"bind", b"dir", b"enable-debug-command", b"port", b"save",
     b"unixsocket", b"unixsocketperm",
+    b"disable-thp",  # respkv does not fork, so huge pages do no harm
 }  # fmt: skip
 
 

@@ -1,13 +1,32 @@
 """Moves the cache and the index to huge pages: their random accesses otherwise miss the TLB."""
 
 import asyncio
+import logging
 from typing import Final
 
+from respkv.config import Config
 from respkv.system import system
+
+logger = logging.getLogger("respkv")
 
 CHECK_SECONDS: Final = 1.0
 GROWTH_BYTES_MIN: Final = 8 << 20
 GROWTH_SHARE_MIN: Final = 16  # a pass walks all page tables
+
+
+def apply_disable_thp(config: Config) -> None:
+    """Obey `disable-thp yes`. If the system refuses, reset the option, which CONFIG GET reports."""
+    if not config["disable-thp"]:
+        return
+    try:
+        system.disable_huge_pages()
+    except OSError as error:
+        config.set("disable-thp", "no", "the system")
+        logger.warning(
+            "disable-thp is not in effect, because the system refuses prctl (%s): allow that call, "
+            "or set /sys/kernel/mm/transparent_hugepage/enabled to madvise or never",
+            error.strerror,
+        )
 
 
 async def keep_using_huge_pages() -> None:
