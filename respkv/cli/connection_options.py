@@ -2,6 +2,7 @@
 
 import os
 import sys
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:  # the probes start faster without these
@@ -39,10 +40,21 @@ def password_from_environment() -> str:
     from respkv.config import ConfigError, secrets
 
     try:
-        return secrets.read_secret(path)
+        password = secrets.read_secret(path)
     except ConfigError as error:  # not fatal: the file may be readable only by the server
         print(f"respkv: warning: cannot use the password file {error}", file=sys.stderr)
         return ""
+    warn_of_whitespace(path, password)
+    return password
+
+
+@cache  # a tool reads the file for each of its parsers
+def warn_of_whitespace(path: str, password: str) -> None:
+    """Print a warning, once, if a file's password begins or ends with invisible characters."""
+    from respkv.config.secrets import whitespace_warning
+
+    if warning := whitespace_warning(path, password):
+        print(f"respkv: warning: password file {warning}", file=sys.stderr, flush=True)
 
 
 def with_next_step(error: str) -> str:

@@ -11,7 +11,12 @@ import sys
 import threading
 import time
 
-from respkv.cli.connection_options import add_tls_options, password_file, password_from_environment
+from respkv.cli.connection_options import (
+    add_tls_options,
+    password_file,
+    password_from_environment,
+    warn_of_whitespace,
+)
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.cli.suggestions import parse_options
 from respkv.config import ConfigError
@@ -146,3 +151,4 @@ def _follow_file(credentials: Credentials, path: str) -> None:
             if to_bytes(password) != credentials.login:
                 credentials.replace(password)
                 print(f"using the new password in {path}", flush=True)
+                warn_of_whitespace(path, password)

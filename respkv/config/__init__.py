@@ -18,7 +18,7 @@ from respkv.config.newer_values import substituted
 from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
-from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
+from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file, whitespace_warning
 from respkv.config.tokenizer import quoted_word, to_bytes
 from respkv.config.unsupported_directives import REFUSED, ignored_module, module_setting
 
@@ -243,6 +243,8 @@ class Config:
                     self._values[name] = read_secret(path)
                 except ConfigError as error:
                     raise ConfigError(f"{name}-file {error}") from None
+                if warning := whitespace_warning(path, self._values[name]):
+                    self._warnings.append(f"{name}-file {warning}")
                 self.hide(name)
                 self.note_configured(name)
 

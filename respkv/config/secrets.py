@@ -4,6 +4,7 @@ A systemd service gets these files with LoadCredential, and a container as mount
 """
 
 import os
+import re
 from typing import Final
 
 from respkv.config.file import file_text
@@ -13,6 +14,9 @@ from respkv.config.tokenizer import to_text
 SECRETS: Final = ("requirepass", "cluster-secret", "cluster-secret-previous", "sentinel-password")
 # Options that CONFIG GET also hides when they come from the environment.
 HIDDEN: Final = (*SECRETS, "masterauth", "tls-key-file-pass", "tls-client-key-file-pass")
+# Whitespace, the characters without width, and a byte order mark
+_INVISIBLE: Final = r"[\s\u200b-\u200d\u2060\ufeff]"
+_KINDS: Final = {" ": "spaces", "\t": "tabs"}
 
 
 def secret_file(name: str, named: str) -> str:
@@ -33,3 +37,24 @@ def read_secret(path: str) -> str:
         held = "several lines" if rest.strip() else "nothing"
         raise ConfigError(f"{path}: the file holds {held}; expected the secret on a single line")
     return to_text(secret)
+
+
+def whitespace_warning(path: str, secret: str) -> str:
+    """Return a warning if a file's secret has invisible characters at an end; else empty.
+
+    They are kept, because clients may already send them.
+    """
+    start = re.match(f"{_INVISIBLE}+", secret)
+    end = re.match(f"{_INVISIBLE}+", secret[::-1])
+    findings = [
+        f"{place} "
+        + " and ".join(sorted({_KINDS.get(each, "invisible characters") for each in found[0]}))
+        for place, found in (("begins with", start), ("ends in", end))
+        if found
+    ]
+    if not findings:
+        return ""
+    return (
+        f"{path}: the line {' and '.join(findings)}, which are part of the secret: remove them from "
+        "the file unless that is intended"
+    )
