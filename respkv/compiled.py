@@ -152,7 +152,7 @@ def _check_librt() -> None:
 
 
 def _warn(error: Exception) -> None:
-    """Log, because `-W error` would turn a Python warning into the failure that this prevents."""
+    """Report the fallback. It is logged, because `-W error` would make a Python warning fatal."""
     import logging
 
     unexpected = f"its compiled library cannot be loaded ({error})", _REINSTALL

@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
 from respkv.admin.formatting import megabytes, plural
@@ -22,17 +21,19 @@ def fetch_membership(target: Target) -> dict[str, Any]:
     """Return the member list, with move progress and partition sizes merged from all nodes.
 
     Only a partition's leader knows the progress of its move or split, so every node is queried.
-    A node's own topology may be stale, so the newest one counts.
+    The topology is that of `target`, which is stale if its version is below `newest_version`.
 
     Raises:
         Refused, Unreachable: the query to `target` failed.
     """
-    reports = [target.call_json("RESPKV.MEMBERS")]
+    membership = target.call_json("RESPKV.MEMBERS")
+    membership["newest_version"] = membership["version"]
     for node in target.live_nodes():
-        with suppress(Refused, Unreachable):  # the new leaders of its partitions report them
-            reports.append(node.call_json("RESPKV.MEMBERS"))
-    membership = max(reports, key=lambda each: int(each["version"]))
-    for report in reports:
+        try:
+            report = node.call_json("RESPKV.MEMBERS")
+        except (Refused, Unreachable):
+            continue  # the new leaders of its partitions report them
+        membership["newest_version"] = max(membership["newest_version"], report["version"])
         membership["moves"].update(report["moves"])
         membership["bytes"].update(report["bytes"])
         split = report.get("split")
@@ -93,17 +94,18 @@ def _follow_moves(
     last_line, shown_at, progress = "", 0.0, MoveProgress()
     while True:
         membership = fetch_membership(target)
-        if membership["version"] < version:
+        version = max(version, membership["newest_version"])
+        leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
+        split = membership.get("split")  # releases before 0.4.0 lack the field
+        if not (membership["moving"] or leaving or split):
+            if membership["version"] >= version:
+                return membership
             sleep_before_retry(
                 deadline,
                 f"{target.host}:{target.port} has not learned of the change, which continues in the "
                 "background; run respkv cluster check against another node",
             )
             continue
-        leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
-        split = membership.get("split")  # releases before 0.4.0 lack the field
-        if not (membership["moving"] or leaving or split):
-            return membership
         line = progress.line(membership)
         if split:
             line = split_line(split) + (f"; {line}" if membership["moving"] else "")

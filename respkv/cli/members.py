@@ -133,7 +133,7 @@ def run_subcommand(
         return plan
     if subcommand == "remove":
         target = _remaining_node(target, options.nodes)
-    membership = wait_for_moves(target, deadline, show, membership["version"])
+    membership = wait_for_moves(target, deadline, show, membership["newest_version"])
     show("done")
     return {**plan, "members": membership["members"]}
 

@@ -221,7 +221,8 @@ class Pool:
             await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
         else:
             await capacity.acquire()
-        connection, idle = None, self._idle[address, is_linearizable]
+        idle = self._idle[address, is_linearizable]
+        connection = None
         try:
             connection = self._take_idle(idle) or await self.connect(address, is_linearizable)
             self._open.add(connection)
