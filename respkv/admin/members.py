@@ -21,16 +21,19 @@ def fetch_membership(target: Target) -> dict[str, Any]:
     """Return the member list, with move progress and partition sizes merged from all nodes.
 
     Only a partition's leader knows the progress of its move or split, so every node is queried.
+    The topology is that of `target`, which is stale if its version is below `newest_version`.
 
     Raises:
         Refused, Unreachable: the query to `target` failed.
     """
     membership = target.call_json("RESPKV.MEMBERS")
+    membership["newest_version"] = membership["version"]
     for node in target.live_nodes():
         try:
             report = node.call_json("RESPKV.MEMBERS")
         except (Refused, Unreachable):
             continue  # the new leaders of its partitions report them
+        membership["newest_version"] = max(membership["newest_version"], report["version"])
         membership["moves"].update(report["moves"])
         membership["bytes"].update(report["bytes"])
         split = report.get("split")
@@ -61,15 +64,20 @@ def submit_change(
         sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 
-def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+def wait_for_moves(
+    target: Target, deadline: float, show: Callable[[str], None], version: int = 0
+) -> dict[str, Any]:
     """Wait until splits and moves have finished and leaving nodes are gone; return the members.
+
+    A topology from before a change has nothing to wait for either. The node that took the request
+    has learned the new one by its reply. For any other `target`, pass that topology's `version`.
 
     Raises:
         NotDone: `deadline` has passed; the moves continue in the background.
         Unreachable: `target` does not respond.
     """
     try:
-        return _follow_moves(target, deadline, show)
+        return _follow_moves(target, deadline, show, version)
     except KeyboardInterrupt:
         show("the operation continues in the background; respkv cluster cancel stops it")
         raise
@@ -80,14 +88,24 @@ def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None])
         ) from None
 
 
-def _follow_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+def _follow_moves(
+    target: Target, deadline: float, show: Callable[[str], None], version: int
+) -> dict[str, Any]:
     last_line, shown_at, progress = "", 0.0, MoveProgress()
     while True:
         membership = fetch_membership(target)
+        version = max(version, membership["newest_version"])
         leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
         split = membership.get("split")  # releases before 0.4.0 lack the field
         if not (membership["moving"] or leaving or split):
-            return membership
+            if membership["version"] >= version:
+                return membership
+            sleep_before_retry(
+                deadline,
+                f"{target.host}:{target.port} has not learned of the change, which continues in the "
+                "background; run respkv cluster check against another node",
+            )
+            continue
         line = progress.line(membership)
         if split:
             line = split_line(split) + (f"; {line}" if membership["moving"] else "")

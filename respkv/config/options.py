@@ -258,6 +258,13 @@ _OPTIONS: Final = (
         "memory for recently used values; the others are read from the data directory",
     ),
     Option(
+        "disable-thp",
+        "no",
+        parsers.yes_no,
+        False,
+        "on Linux, keep the server from using transparent huge pages, which make it faster",
+    ),
+    Option(
         "snapshot-log-bytes",
         "auto",
         parsers.size_or_auto,
@@ -558,7 +565,8 @@ _OPTIONS: Final = (
         "no",
         parsers.yes_no,
         True,
-        "in replicated mode, let followers serve reads locally; the results may be stale",
+        "let followers serve the reads of new connections locally, as after READONLY; the results may "
+        "be stale",
     ),
     Option(
         "report-cluster",
