@@ -8,7 +8,7 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 
 from typing import Final
 
-SEMANTICS: Final = 6  # the newest that this release supports
+SEMANTICS: Final = 7  # the newest that this release supports
 DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 
 # Removing a large part of a set or sorted set rebuilds the rest, instead of removing members one by
@@ -49,3 +49,6 @@ SPLIT_SEMANTICS: Final = 6  # partitions split with RESPKV.SPLIT, and the topolo
 TRIM_SEMANTICS: Final = 6  # the leader trims the change feed at `maxmemory`
 USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for each user
 CHECKPOINT_SEMANTICS: Final = 6
+
+# RESTORE tries payloads of any RDB version, and reads hash templates and short back-lengths.
+PAYLOAD_SEMANTICS: Final = 7

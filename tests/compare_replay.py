@@ -14,7 +14,7 @@ from pathlib import Path
 
 from respkv.clock import SeededRng
 from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, VALKEY_9
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, REDIS_8_10, VALKEY_9
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.newer.versions import is_changed
 from tests.commands.reference import Argv
@@ -29,6 +29,8 @@ CHANGED_READS = ["SADD s 3 1 2", "SSCAN s 0", "ZADD z 1 a 2 b 0 d", "ZLEXCOUNT z
 PAYLOADS = [
     *[seal(b"\x00\x01v", version) for version in (REDIS_7_2, REDIS_8_8, VALKEY_9)],
     seal(b"\x14\x09\x09\0\0\0\x01\0\x01\x01\xff", REDIS_7_0),  # a set in the encoding of Redis 7.2
+    *[seal(b"\x00\x01v", version) for version in (REDIS_8_10, VALKEY_9 + 1)],
+    seal(b"\x1f\x01\x01\x01f\x01v", REDIS_8_8),  # a hash with a template
 ]
 
 

@@ -156,7 +156,8 @@ class KeyReader:
         except CommandError:
             raise MigrationError(
                 f"the key {shown(key)} of {self.server.name} has type {payload[0]} of RDB version "
-                f"{version_of(payload)}, which this release cannot read: upgrade respkv"
+                f"{version_of(payload)}, in a form that this release cannot read: copy that "
+                "key with the commands of its type, and delete it at the source"
             ) from None
 
     def _by_master(self, keys: list[bytes]) -> dict[Address, list[bytes]]:

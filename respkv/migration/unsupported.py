@@ -5,9 +5,12 @@ from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
 from respkv.errors import BadDataFormat, CommandError
+from respkv.keyspace.rdb.file_format import KEY_METADATA
+from respkv.keyspace.rdb.payload import version_of
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
-from respkv.keyspace.type_table.table import RDB_TYPES, value_kind
+from respkv.keyspace.rdb.versions import is_valkey
+from respkv.keyspace.type_table.table import is_readable, value_kind
 from respkv.keyspace.types.document import Document, canonical
 from respkv.migration.errors import shown
 
@@ -18,6 +21,10 @@ OTHER_JSON_ENCODING: Final = "JSON documents in another encoding than version 3"
 # The types under which the search modules of Redis and Valkey store their state in a file
 SEARCH_STATES: Final = ("ft_index0", "scdtype00", "Vk-Search", "SchMgr-VS")
 
+_PAYLOAD_KINDS: Final = {
+    ARRAY: "keys of the type array",
+    KEY_METADATA: "keys to which modules have attached metadata",
+}
 _NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
 # What precedes each item that a module has stored
 _END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
@@ -59,11 +66,16 @@ class Unsupported:
 
 def unsupported_kind(payload: bytes) -> str | None:
     """Return the kind of a DUMP payload's value if respkv lacks it, and otherwise None."""
-    if payload[0] not in (MODULE, ARRAY):
-        return None
+    version = version_of(payload)
     reader = Reader(payload)
     kind = value_kind(reader, reader.byte())
-    return None if kind in RDB_TYPES else skip_value(reader, kind)
+    if is_readable(kind, version):
+        return None
+    if kind == MODULE:
+        return _module_kind(read_module_name(reader))
+    if kind in _PAYLOAD_KINDS and not is_valkey(version):
+        return _PAYLOAD_KINDS[kind]
+    return f"keys of type {kind} of RDB version {version}"
 
 
 def refused_kind(value: Neutral) -> str | None:
@@ -81,7 +93,7 @@ def skip_value(reader: Reader, kind: int) -> str:
     if kind == MODULE:
         name = read_module_name(reader)
         skip_module_items(reader)
-        return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
+        return _module_kind(name)
     count = reader.count()
     if reader.length():  # whether the position for ARINSERT follows
         reader.length()
@@ -94,7 +106,11 @@ def skip_value(reader: Reader, kind: int) -> str:
             reader.string()
         else:
             raise BadDataFormat
-    return "keys of the type array"
+    return _PAYLOAD_KINDS[ARRAY]
+
+
+def _module_kind(name: str) -> str:
+    return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
 
 
 def read_module_name(reader: Reader) -> str:

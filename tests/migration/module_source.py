@@ -62,8 +62,11 @@ def index_info(*options):
 
 
 @contextmanager
-def module_source(version, indexes, stream=b""):
-    """Yield its URL. `indexes` has the replies to FT.INFO, and `stream` follows the snapshot."""
+def module_source(version, indexes, stream=b"", replies=None, file=None):
+    """Yield its URL. `indexes` has the replies to FT.INFO, and `stream` follows the snapshot.
+
+    `replies`, by the name of a command, and the snapshot `file` replace the fixed data.
+    """
     replies = {
         b"INFO": b"redis_version:8.0.0\r\nrole:master\r\nmaster_repl_offset:%d\r\n" % len(stream),
         b"TIME": [b"%d" % time.time(), b"0"],
@@ -75,11 +78,11 @@ def module_source(version, indexes, stream=b""):
         b"JSON.GET": DOCUMENT,
         b"FUNCTION": seal(b""),
         b"FT._LIST": list(indexes),
-    }
+    } | (replies or {})
+    file = file or snapshot(version)
 
     def reply(name, *arguments):
         if name == b"PSYNC":
-            file = snapshot(version)
             return b"+FULLRESYNC id 0\r\n$%d\r\n%b%b" % (len(file), file, stream)
         if arguments[:1] == (b"ACK",):
             return b""

@@ -112,7 +112,6 @@ SET = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
 DAMAGES = {
     "is truncated, or has a corrupt length: the key 'key' at offset": lambda data: data[:-12],
     "the checksum at offset": lambda data: data.replace(b"value", b"vague"),
-    "unknown RDB version 15": lambda data: b"REDIS0015" + data[9:],
     "unknown type 99 for the key 'key'": lambda data: data.replace(b"\0\3key", b"c\3key"),
     "needs at least 4,294,967,": lambda data: data.replace(b"\5valu", b"\x80\xff\xff\xff\xff"),
     "is malformed": lambda data: data.replace(b"\0\3key", b"\x10\3key"),

@@ -10,20 +10,26 @@ from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.payload import body_bytes, version_of
-from respkv.keyspace.rdb.values import STREAM_2, Neutral
-from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.rdb.templates import OWN_TEMPLATE_TYPES
+from respkv.keyspace.rdb.values import MODULE, STREAM_2, Neutral
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_9, is_known
 from respkv.keyspace.type_table.table import (
     TYPES,
+    is_readable,
     load_value,
     neutral_of,
     payload_of,
     shift_times,
     value_of,
 )
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.reply import OK
 
 FREQUENCY_MAX: Final = 255
+_NEWER_VALUE: Final = (
+    b"ERR Bad data format: respkv cannot read type %d of RDB version %d; copy this key with the "
+    b"commands of its type"
+)
 
 
 @command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -73,12 +79,28 @@ def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
 
 def _load(keyspace: Keyspace, payload: bytes) -> Neutral:
     size, version = body_bytes(payload), version_of(payload)
-    # Some migration tools put an old version on a value of a new type.
+    if keyspace.context.semantics < PAYLOAD_SEMANTICS:
+        return _load_before_redis_8_10(keyspace, payload, size, version)
+    try:
+        # Some migration tools put an old version on a value of a new type.
+        if payload[0] != MODULE and not is_readable(payload[0], version):
+            raise BadDataFormat
+        return load_value(payload, size, version)
+    except BadDataFormat:
+        if is_known(version):
+            raise
+        raise CommandError(_NEWER_VALUE % (payload[0], version)) from None
+
+
+def _load_before_redis_8_10(keyspace: Keyspace, payload: bytes, size: int, version: int) -> Neutral:
+    if version > REDIS_8_8 and version != VALKEY_9:
+        raise BadPayload
     if (version > REDIS_7_0 or payload[0] > STREAM_2) and not accepts_newer_option(keyspace):
         raise BadPayload if version > REDIS_7_0 else BadDataFormat
-    return load_value(
-        payload, size, version, with_trailer=keyspace.context.semantics >= NEWER_COMMANDS_SEMANTICS
-    )
+    if payload[0] in OWN_TEMPLATE_TYPES:
+        raise BadDataFormat
+    with_trailer = keyspace.context.semantics >= NEWER_COMMANDS_SEMANTICS
+    return load_value(payload, size, version, with_trailer, converts_listpacks=False)
 
 
 class Options:

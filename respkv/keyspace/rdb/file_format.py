@@ -8,6 +8,9 @@ HEADER_BYTES: Final = 9
 CHECKSUM_BYTES: Final = 8  # all zero if the server computed none
 CHECKSUM_VERSION: Final = 5  # older files have none
 
+FLASH_LRU: Final = 107  # in Redis Enterprise: a number, about the use of the next key
+SLOT_NUMBER: Final = 121  # in Redis Enterprise: a slot's number
+HASH_TEMPLATE: Final = 242  # in Redis
 KEY_METADATA: Final = 243  # in Redis: what modules have attached to the next key
 SLOT_IMPORT: Final = 243  # in Valkey: an unfinished slot migration
 SLOT_SIZES: Final = 244
@@ -34,7 +37,11 @@ def header_of(version: int) -> bytes:
 
 def version_in(header: bytes) -> int | None:
     """Return the version that a file's first bytes name; None if it is not an RDB file."""
-    digits = header[6:HEADER_BYTES]
-    if len(digits) == 3 and digits.isdigit() and header[:6] in (b"REDIS0", b"VALKEY"):
+    digits = header[6 if header.startswith(b"VALKEY") else 5 : HEADER_BYTES]
+    if (
+        len(header) >= HEADER_BYTES
+        and digits.isdigit()
+        and header.startswith((b"REDIS", b"VALKEY"))
+    ):
         return int(digits)
     return None

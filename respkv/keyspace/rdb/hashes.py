@@ -62,7 +62,7 @@ def load_expiring_hash(reader: Reader, kind: int, version: int) -> ExpiringHash:
         if kind in (EARLY_TABLE, REDIS_TABLE):
             hash_ = _redis_table(reader, earliest_ms)
         else:
-            hash_ = _redis_listpack(listpack_items(reader.string()))
+            hash_ = _redis_listpack(listpack_items(reader.listpack()))
     if any([each >= _TIME_END_MS and each != NEVER for each in hash_.deadlines]):
         raise BadDataFormat
     return hash_

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.keyspace.rdb import hashes, values
+from respkv.keyspace.rdb import hashes, templates, values
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.streams import STREAM_TYPES
 
@@ -20,6 +20,8 @@ def estimate_memory(reader: Reader, kind: int) -> int:
         reader.take(hashes.TIME_BYTES)
     if kind in _PLAIN or kind in (hashes.VALKEY_TABLE, hashes.REDIS_TABLE):
         return len(reader.data) + ITEM_BYTES * reader.count()
+    if kind in templates.OWN_TEMPLATE_TYPES:
+        return _with_own_template(reader, kind)
     if kind not in _IN_NODES:
         return reader.skip_string() * (PACKED_TIMES if kind != values.STRING else 1)
     count = reader.count(least=0)
@@ -34,3 +36,17 @@ def estimate_memory(reader: Reader, kind: int) -> int:
             reader.skip_string()  # the node's first id
         estimate += reader.skip_string() * times
     return estimate * count // max(sampled, 1)
+
+
+def _with_own_template(reader: Reader, kind: int) -> int:
+    if reader.length() == templates.PACKED_FIELDS:
+        estimate = reader.skip_string() * PACKED_TIMES
+    else:
+        count = reader.count()
+        estimate = ITEM_BYTES * count
+        if count > NODES_MAX:
+            return estimate + len(reader.data)
+        estimate += sum([reader.skip_string() for _ in range(count)])
+    if kind == templates.OWN_LISTPACK:
+        return estimate + reader.skip_string() * PACKED_TIMES
+    return estimate + len(reader.data)

@@ -4,7 +4,7 @@ from functools import cache
 from typing import Any, Final
 
 from respkv.errors import BadPayload
-from respkv.keyspace.rdb.versions import REDIS_7_0, is_known
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_10, VALKEY_9
 
 FOOTER_BYTES: Final = 10
 
@@ -24,15 +24,17 @@ def version_of(payload: bytes) -> int:
 def body_bytes(payload: bytes) -> int:
     """Verify a payload without copying it, and return the size of its body.
 
+    Redis 8.10 leaves the checksum zero in the payloads that it replicates.
+
     Raises:
-        BadPayload: the RDB version is too new, or the checksum is wrong.
+        BadPayload: the checksum is wrong.
     """
     size = len(payload) - FOOTER_BYTES
-    if (
-        size < 0
-        or not is_known(version_of(payload))
-        or crc64(memoryview(payload)[:-8]) != int.from_bytes(payload[-8:], "little")
-    ):
+    if size < 0:
+        raise BadPayload
+    stored = int.from_bytes(payload[-8:], "little")
+    is_omitted = not stored and REDIS_8_10 <= version_of(payload) < VALKEY_9
+    if not is_omitted and crc64(memoryview(payload)[:-8]) != stored:
         raise BadPayload
     return size
 

@@ -4,6 +4,7 @@ from struct import pack, unpack_from
 from typing import Final
 
 from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.back_lengths import AFFECTED_BYTES_MIN, with_long_back_lengths
 from respkv.keyspace.rdb.lzf import decompress
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 
@@ -27,6 +28,7 @@ class Reader:
         self.size: int = len(data) if size < 0 else size
         self.at: int = 0
         self.wanted: int = 0  # once a read has failed for lack of bytes: the size that it needed
+        self.converts_listpacks = True  # False replays a RESTORE of an older release
 
     def left(self) -> int:
         """Return how many bytes are left."""
@@ -86,6 +88,13 @@ class Reader:
         if size > STRING_BYTES_MAX:
             raise BadDataFormat
         return decompress(self.take(packed_bytes), size)
+
+    def listpack(self) -> bytes:
+        """Return a string that holds a listpack, in the form that `listpack_items` reads."""
+        packed = self.string()
+        if len(packed) < AFFECTED_BYTES_MIN or not self.converts_listpacks:
+            return packed
+        return with_long_back_lengths(packed)
 
     def skip_string(self) -> int:
         """Skip a string; return its decompressed size."""

@@ -114,7 +114,7 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
     """
     stream = NeutralStream()
     for _ in range(reader.count(least=0)):
-        read_entries(_read_id(reader.string()), reader.string(), stream.entries)
+        read_entries(_read_id(reader.string()), reader.listpack(), stream.entries)
     length = reader.length()
     stream.last_id = _length_id(reader)
     stream.entries_added = length

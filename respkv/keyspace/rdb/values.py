@@ -44,11 +44,10 @@ def list_items(kind: int, reader: Reader) -> list[bytes]:
             items += ziplist_items(reader.string())
             continue
         node = reader.length()
-        data = reader.string()
         if node == NODE_PLAIN:
-            items.append(data)
+            items.append(reader.string())
         elif node == _NODE_PACKED:
-            items += listpack_items(data)
+            items += listpack_items(reader.listpack())
         else:
             raise BadDataFormat
     return items
@@ -59,7 +58,7 @@ def set_items(kind: int, reader: Reader) -> list[bytes]:
     if kind == SET_INTSET:
         return intset_items(reader.string())
     if kind == SET_LISTPACK:
-        return listpack_items(reader.string())
+        return listpack_items(reader.listpack())
     return reader.strings(reader.count())
 
 
@@ -70,7 +69,7 @@ def hash_items(kind: int, reader: Reader) -> list[bytes]:
     if kind == HASH_ZIPLIST:
         return ziplist_items(reader.string())
     if kind == HASH_LISTPACK:
-        return listpack_items(reader.string())
+        return listpack_items(reader.listpack())
     return reader.strings(2 * reader.count())
 
 
@@ -79,7 +78,7 @@ def scored_members(kind: int, reader: Reader) -> list[tuple[bytes, float]]:
     if kind == ZSET_ZIPLIST:
         return _scores_parsed(ziplist_items(reader.string()))
     if kind == ZSET_LISTPACK:
-        return _scores_parsed(listpack_items(reader.string()))
+        return _scores_parsed(listpack_items(reader.listpack()))
     scored: list[tuple[bytes, float]] = []
     for _ in range(reader.count()):
         member = reader.string()

@@ -11,12 +11,15 @@ REDIS_7_2: Final = 11  # also Valkey 7.2 to 8.1
 REDIS_7_4: Final = 12  # to Redis 8.4
 REDIS_8_6: Final = 13
 REDIS_8_8: Final = 14
+REDIS_8_10: Final = 15
 VALKEY_9: Final = 80
+
+VALKEY_TYPE_MAX: Final = 22  # the last type byte of VALKEY_9
 
 
 def is_known(version: int) -> bool:
-    """Return whether respkv reads this version."""
-    return version <= REDIS_8_8 or version == VALKEY_9
+    """Return whether respkv knows all of this version. It tries to read any other too."""
+    return version <= REDIS_8_10 or version == VALKEY_9
 
 
 def is_valkey(version: int) -> bool:

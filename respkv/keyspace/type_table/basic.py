@@ -17,6 +17,7 @@ from respkv.keyspace.rdb.primitives import (
     pack_string,
     pack_strings,
 )
+from respkv.keyspace.rdb.templates import OWN_TEMPLATE_TYPES, load_with_own_template
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
 from respkv.keyspace.type_table.base import (
     PIECE_BYTES,
@@ -209,6 +210,7 @@ class HashType(_Collection):
     rdb_kinds = (
         *(rdb.HASH, rdb.HASH_ZIPMAP, rdb.HASH_ZIPLIST, rdb.HASH_LISTPACK),
         *hashes.EXPIRING_HASH_TYPES,
+        *OWN_TEMPLATE_TYPES,
     )
     object_type = 4
     add_command = b"HSET"
@@ -219,6 +221,8 @@ class HashType(_Collection):
     def read_rdb(self, reader: Reader, kind: int, version: int) -> Fields:
         if kind in hashes.EXPIRING_HASH_TYPES:
             return hashes.load_expiring_hash(reader, kind, version).simplified()
+        if kind in OWN_TEMPLATE_TYPES:
+            return load_with_own_template(reader, kind)
         return _checked(rdb.hash_items(kind, reader), 2)
 
     def dump_rdb(self, content: Fields, version: int) -> bytes:

@@ -7,7 +7,7 @@ from respkv.keyspace.rdb.payload import FOOTER_BYTES, seal
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.streams import dump_trailer, load_trailer
 from respkv.keyspace.rdb.values import MODULE, Neutral
-from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.rdb.versions import REDIS_7_0, VALKEY_TYPE_MAX, is_known, is_valkey
 from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
 from respkv.keyspace.type_table.document import DocumentType
@@ -40,20 +40,33 @@ def value_kind(reader: Reader, type_byte: int) -> int:
     return type_byte
 
 
+def is_readable(kind: int, version: int) -> bool:
+    """Return whether respkv knows what a result of `value_kind` means in this RDB version."""
+    return kind in RDB_TYPES and not (is_valkey(version) and VALKEY_TYPE_MAX < kind <= 255)
+
+
 def load_value(
-    body: bytes, size: int = -1, version: int = REDIS_7_0, with_trailer: bool = True
+    body: bytes,
+    size: int = -1,
+    version: int = REDIS_7_0,
+    with_trailer: bool = True,
+    converts_listpacks: bool = True,
 ) -> Neutral:
     """Return the value in the first `size` bytes; bytes after it are ignored, as in Redis.
 
-    The exception is the trailer that `payload_of` gives a stream, if `with_trailer`.
+    The exceptions are the trailer that `payload_of` gives a stream, if `with_trailer`, and any bytes
+    of an unknown version, which may be a part of the value.
 
     Raises:
         BadDataFormat: there is no value, or it is empty.
     """
     reader = Reader(body, size)
+    reader.converts_listpacks = converts_listpacks
     value = read_value(reader, value_kind(reader, reader.byte()), version)
     if with_trailer and value[0] == "stream":
         load_trailer(reader, value[1])
+    if reader.left() and not is_known(version):
+        raise BadDataFormat
     return value
 
 

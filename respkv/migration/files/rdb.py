@@ -15,9 +15,10 @@ from respkv.keyspace.rdb.file_format import (
 )
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.templates import SHARED_TEMPLATE_TYPES, Templates
 from respkv.keyspace.rdb.values import LIST, MODULE, STRING, ZSET_2, Neutral
-from respkv.keyspace.rdb.versions import is_known, is_valkey
-from respkv.keyspace.type_table.table import RDB_TYPES, read_value, value_kind
+from respkv.keyspace.rdb.versions import REDIS_8_10, VALKEY_9, is_known, is_valkey
+from respkv.keyspace.type_table.table import is_readable, read_value, value_kind
 from respkv.migration.errors import BadFile, shown
 from respkv.migration.unsupported import (
     ARRAY,
@@ -50,8 +51,18 @@ _COMPRESSORS: Final = {
 }
 _PREAMBLE: Final = re.compile(rb"aof-(preamble|base)\xc0\x01")  # commands may follow the checksum
 _END_MARK: Final = re.compile(rb"[0-9a-f]{40}")  # `redis-cli --rdb -` leaves it in its output
-_VALKEY_TYPE_MAX: Final = 22
-_IGNORED_NUMBERS: Final = {opcodes.IDLE: 1, opcodes.DATABASE_SIZES: 2, opcodes.SLOT_SIZES: 3}
+_OPCODE_MIN: Final = (
+    100  # no server has a type that high, and Redis Enterprise's opcodes begin here
+)
+_OPCODES: Final = range(opcodes.KEY_METADATA, opcodes.END + 1)
+_REDIS_OPCODES: Final = (opcodes.FLASH_LRU, opcodes.SLOT_NUMBER, opcodes.HASH_TEMPLATE)
+_IGNORED_NUMBERS: Final = {
+    opcodes.FLASH_LRU: 1,
+    opcodes.SLOT_NUMBER: 1,
+    opcodes.IDLE: 1,
+    opcodes.DATABASE_SIZES: 2,
+    opcodes.SLOT_SIZES: 3,
+}
 
 
 class RdbFile:
@@ -71,7 +82,13 @@ class RdbFile:
         self._name = name
         self._unsupported = unsupported
         self._size = file.seek(0, os.SEEK_END)
-        self.version = _version_of(self._read(0, HEADER_BYTES), name)
+        header = self._read(0, HEADER_BYTES)
+        self.version = _version_of(header, name)
+        is_valkeys = header.startswith(b"VALKEY") or self.version == VALKEY_9
+        # The known version whose numbers for types and opcodes the file shares
+        self._dialect = VALKEY_9 if is_valkeys else min(self.version, REDIS_8_10)
+        self._opcodes = {*_OPCODES, *(() if is_valkey(self._dialect) else _REDIS_OPCODES)}
+        self._templates = Templates()
         if self._size > HEADER_BYTES + 40 and _END_MARK.fullmatch(self._read(self._size - 40, 40)):
             self._size -= 40
         self._window_at = 0
@@ -103,9 +120,11 @@ class RdbFile:
             start, key = reader.at, None
             try:
                 kind = reader.byte()
-                if kind >= opcodes.KEY_METADATA:
+                if kind in self._opcodes:
                     self._read_opcode(reader, kind)
                     continue
+                if kind >= _OPCODE_MIN:
+                    raise self._unknown(f"the unknown opcode or type {kind}", start, None)
                 key = reader.string()
                 value = (
                     ("string", reader.string())
@@ -117,7 +136,10 @@ class RdbFile:
                 progressed(start)
                 continue
             if value is not None:
-                yield self._db, key, value, self._deadline_ms, reader.at - start
+                size = reader.at - start
+                if kind in SHARED_TEMPLATE_TYPES:
+                    size += sum(map(len, value[1][::2]))
+                yield self._db, key, value, self._deadline_ms, size
             self._deadline_ms = 0
         progressed(reader.at)
 
@@ -133,10 +155,14 @@ class RdbFile:
         """Return a window that begins with the record at `start`, if that only lacked bytes."""
         offset = self._window_at + start
         record = f"the {'record' if key is None else f'key {shown(key)}'} at offset {offset:,}"
+        wanted = reader.wanted - start
+        is_unreadable = not reader.wanted or offset + wanted > self._size
+        if is_unreadable and offset < self._size and self._may_be_intact(is_known(self.version)):
+            what = f"an unknown form of the opcode or type {self._read(offset, 1)[0]}"
+            raise self._unknown(what, start, key) from None
         if not reader.wanted:
             raise BadFile(f"{self._name} is corrupt: {record} is malformed. {_REMEDY}") from None
-        wanted = reader.wanted - start
-        if offset + wanted > self._size:
+        if is_unreadable:
             raise BadFile(
                 f"{self._name} is truncated, or has a corrupt length: {record} needs at least "
                 f"{wanted:,} bytes, and the file ends after {self._size - offset:,}. {_REMEDY}"
@@ -146,24 +172,57 @@ class RdbFile:
         return Reader(self._read(offset, max(wanted, 2 * (reader.size - start)) + WINDOW_BYTES))
 
     def _read_value(self, reader: Reader, kind: int, key: bytes, start: int) -> Neutral | None:
-        is_valid = kind <= _VALKEY_TYPE_MAX or not is_valkey(self.version)
         kind = value_kind(reader, kind)
-        if is_valid and kind in RDB_TYPES:
+        if is_readable(kind, self._dialect):
             if LIST <= kind <= ZSET_2 and reader.data[reader.at : reader.at + 1] == b"\0":
                 reader.at += 1  # bugs of old servers left empty containers, which Redis skips too
                 return None
-            value = read_value(reader, kind, self.version)
+            value = read_value(reader, kind, self._dialect)
             if refused := refused_kind(value):
                 self._unsupported.add(refused, key)
             return None if refused else value
-        if is_valid and kind in (MODULE, ARRAY):
+        is_redis = not is_valkey(self._dialect)
+        if is_redis and kind in SHARED_TEMPLATE_TYPES:
+            return "hash", self._templates.load(reader, kind)
+        if kind == MODULE or (is_redis and kind == ARRAY):
             self._unsupported.add(skip_value(reader, kind), key)
             return None
-        raise BadFile(
-            f"{self._name} has the unknown type {kind} for the key {shown(key)} at offset "
-            f"{self._window_at + start:,}. If the file is not corrupt, delete that key at the "
-            "source, and save again"
+        raise self._unknown(f"the unknown type {kind}", start, key)
+
+    def _unknown(self, what: str, start: int, key: bytes | None) -> BadFile:
+        """Return the error for a record whose end cannot be found, so that it cannot be skipped."""
+        of_key = "" if key is None else f" for the key {shown(key)}"
+        found = (
+            f"{self._name} (RDB version {self.version}) has {what}{of_key} at offset "
+            f"{self._window_at + start:,}"
         )
+        if not self._may_be_intact(needs_proof=False):
+            return BadFile(
+                f"{found}, and is corrupt or truncated: it lacks a valid checksum. {_REMEDY}"
+            )
+        remedy = "respkv import redis://HOST:PORT --scan"
+        if key is not None:
+            remedy += " --skip-unsupported, or delete that key at the source and save again"
+        return BadFile(
+            f"{found}, which this release of respkv cannot read. Copy from a server that has the "
+            f"data with {remedy}"
+        )
+
+    def _may_be_intact(self, needs_proof: bool) -> bool:
+        """Return whether the checksum matches; if the file has none, whether no proof is needed."""
+        offset = self._size - CHECKSUM_BYTES
+        if offset <= HEADER_BYTES:
+            return False
+        ending = self._read(offset - 1, 1 + CHECKSUM_BYTES)
+        has_checksum = ending[0] == opcodes.END and self.version >= CHECKSUM_VERSION
+        stored = int.from_bytes(ending[1:], "little")
+        if has_checksum and stored and stored == self._checksum_before(offset):
+            return True
+        if needs_proof:
+            return False
+        if ending.endswith(b"\r\n"):  # commands follow, so the checksum is at an unknown place
+            return True
+        return not stored if has_checksum else ending[-1] == opcodes.END
 
     def _read_opcode(self, reader: Reader, opcode: int) -> None:
         """Read one record. It is read again if the window ends in it, so change state last."""
@@ -188,6 +247,8 @@ class RdbFile:
                 self.indexes[name] = arguments
         elif opcode == opcodes.FUNCTION:
             self.libraries.append(reader.string())
+        elif opcode == opcodes.HASH_TEMPLATE:
+            self._templates.define(reader)
         elif opcode == opcodes.END:
             self._read_end(reader)
         else:
@@ -200,7 +261,7 @@ class RdbFile:
                 f"{self._name} has a function of a release candidate of Redis 7.0 {where}: run "
                 "FUNCTION FLUSH at the source, and save again"
             )
-        if opcode == opcodes.SLOT_IMPORT and is_valkey(self.version):
+        if opcode == opcodes.SLOT_IMPORT and is_valkey(self._dialect):
             raise BadFile(
                 f"{self._name} has an unfinished slot migration {where}: let it end, and save again"
             )
@@ -232,10 +293,13 @@ class RdbFile:
                 f"{self._name} is truncated: it ends at offset {self._size:,} without an end "
                 f"marker. {_REMEDY}"
             )
+        self._verify(self._read(offset, CHECKSUM_BYTES), self._checksum_before(offset), offset)
+
+    def _checksum_before(self, offset: int) -> int:
         computed = 0
         for at in range(0, offset, WINDOW_BYTES):
             computed = crc64(self._read(at, min(WINDOW_BYTES, offset - at)), computed)
-        self._verify(self._read(offset, CHECKSUM_BYTES), computed, offset)
+        return computed
 
     def _verify(self, stored: bytes, computed: int, offset: int) -> None:
         if int.from_bytes(stored, "little") not in (0, computed):
@@ -247,7 +311,7 @@ class RdbFile:
 
 def _version_of(header: bytes, name: str) -> int:
     version = version_in(header)
-    if version is None:
+    if not version:
         for magic, program in _COMPRESSORS.items():
             if header.startswith(magic):
                 raise BadFile(f"{name} is compressed with {program}: decompress it first")
@@ -255,10 +319,5 @@ def _version_of(header: bytes, name: str) -> int:
             f"{name} is neither an RDB nor an AOF file: it "
             + (f"begins with {shown(header)}" if header else "is empty")
             + ". Name the dump.rdb or the appendonlydir of a Redis or Valkey server"
-        )
-    if not (version and is_known(version)):
-        raise BadFile(
-            f"{name} has the unknown RDB version {version}. This release reads the files of Redis "
-            "up to 8.8 and Valkey up to 9.1: upgrade respkv"
         )
     return version

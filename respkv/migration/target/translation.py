@@ -6,8 +6,12 @@ import respkv.commands
 import respkv.json.commands  # noqa: F401 - both fill the command table
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
-from respkv.errors import CommandError
+from respkv.errors import BadDataFormat, CommandError
+from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
+from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.rdb.versions import REDIS_8_8, VALKEY_9
 from respkv.keyspace.slots import slot_of
+from respkv.keyspace.type_table.table import dump_value, load_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import can_run, index_command
@@ -108,13 +112,32 @@ class Translator:
             return []
         if command.group == "json" and self._deployment.missing_types:
             raise MigrationError(f"the target lacks the source's command {_shown(argv)}: {UPGRADE}")
-        if name in _RESTORES and (kind := unsupported_kind(argv[3])):
-            self._unsupported.add(kind, argv[1])
-            return [(db, argv[1], [b"DEL", argv[1]])]
+        if name in _RESTORES:
+            argv = self._restore(argv)
+            command = resolve(argv)
         keys = keys_of(command, argv) or [b""]
         if len(keys) > 1 and self._deployment.is_cluster_mode and len(set(map(slot_of, keys))) > 1:
             return [(db, each[1], _rewritten(each, time_ms)) for each in _split(argv)]
         return [(db, keys[0], _rewritten(argv, time_ms))]
+
+    def _restore(self, argv: Argv) -> Argv:
+        """Return RESTORE with a payload that every release reads, or DEL if the value is lost."""
+        payload = argv[3]
+        kind, version = unsupported_kind(payload), version_of(payload)
+        if not kind and version > REDIS_8_8 and version != VALKEY_9:
+            try:
+                argv[3] = portable_payload(load_value(payload, body_bytes(payload), version))
+            except BadDataFormat:
+                kind = f"keys of type {payload[0]} of RDB version {version}"
+        if not kind:
+            return argv
+        self._unsupported.add(kind, argv[1])
+        return [b"DEL", argv[1]]
+
+
+def portable_payload(value: Neutral) -> bytes:
+    """Return a payload that holds all of a value, and that every release with imports reads."""
+    return seal(dump_value(value, REDIS_8_8), REDIS_8_8)
 
 
 def _shown(argv: Argv) -> str:

@@ -6,18 +6,14 @@ from typing import Final
 from respkv.errors import CommandError
 from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.values import Neutral
-from respkv.keyspace.rdb.versions import REDIS_8_8
 from respkv.keyspace.type_table.base import PIECE_BYTES
-from respkv.keyspace.type_table.table import dump_value
 from respkv.keyspace.types.document import Document
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
 from respkv.migration.target.deployment import COMMAND
 from respkv.migration.target.indexes import CREATE, DROP
-from respkv.migration.target.translation import GEO_STORES, Translator, Write
+from respkv.migration.target.translation import GEO_STORES, Translator, Write, portable_payload
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.indexes import Definitions, drop_index, put_index
 from respkv.remote.large_values import temporary_key, writing_commands
@@ -53,7 +49,8 @@ def write_keys(
                 continue
             if replaces:
                 add(db, key, pack_command((b"DEL", key)))
-            for command in writing_commands(key, value, deadline_ms, size <= SMALL_BYTES, _payload):
+            is_small = size <= SMALL_BYTES
+            for command in writing_commands(key, value, deadline_ms, is_small, portable_payload):
                 add(db, key, pack_command(command))
                 if batches.size >= ROUND_BYTES:
                     batches.send()
@@ -62,10 +59,6 @@ def write_keys(
         if key is not None:
             refusal.add_note(f"The last key read was {shown(key)}.")
         raise
-
-
-def _payload(value: Neutral) -> bytes:
-    return seal(dump_value(value, REDIS_8_8), REDIS_8_8)
 
 
 def write_libraries(batches: Batches, codes: list[bytes]) -> None:
