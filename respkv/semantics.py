@@ -52,3 +52,5 @@ CHECKPOINT_SEMANTICS: Final = 6
 
 # RESTORE tries payloads of any RDB version, and reads hash templates and short back-lengths.
 PAYLOAD_SEMANTICS: Final = 7
+# JSON.MERGE keeps the nulls that RedisJSON keeps, and an import computes with 64 bits as it does.
+JSON_REPLAY_SEMANTICS: Final = 7

@@ -67,16 +67,16 @@ class Path:
 class PlainPath(Path):
     def __init__(self, text: str, steps: list[Step]) -> None:
         super().__init__(text)
-        self._steps = steps
+        self.steps = steps
 
     def matches(self, tree: Any, budget: Budget) -> list[Match]:
-        return _walk(tree, self._steps, budget)
+        return _walk(tree, self.steps, budget)
 
     def new_member(self, tree: Any) -> Location | None:
-        if None in self._steps:
+        if None in self.steps:
             return super().new_member(tree)
-        name = self._steps[-1]
-        for location, parent in _walk(tree, self._steps[:-1], Budget()):
+        name = self.steps[-1]
+        for location, parent in _walk(tree, self.steps[:-1], Budget()):
             if isinstance(parent, dict) and isinstance(name, str):
                 return (*location, name)
             if isinstance(parent, list) and isinstance(name, int):

@@ -14,9 +14,12 @@ from respkv.json.formatting import as_resp
 from respkv.json.paths import Location, Path
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import canonical, parse_json, print_json
+from respkv.semantics import JSON_REPLAY_SEMANTICS
 from respkv.wire.reply import PerProtocol, Reply
 
 POWERS_MAX: Final = 1_000  # each takes 0.1 ms
+IMPORTED_OPERAND: Final = b"\0"  # starts the operand of a command that RedisJSON has run
+_INT64_END: Final = 1 << 63
 
 
 class _Update(Editor):
@@ -67,6 +70,19 @@ def _power(base: float, exponent: float) -> float:
     return base**exponent if is_integer else float(result)  # `power` has refused a huge result
 
 
+def _with_64_bits(operation: Any, value: Any, operand: Any) -> Any:
+    """Compute as RedisJSON does: with signed integers that wrap around, or else with floats."""
+    if not all(
+        [type(each) is int and -_INT64_END <= each < _INT64_END for each in (value, operand)]
+    ):
+        return operation(float(value), float(operand))
+    if operation is _power:
+        result = pow(value, operand % (1 << 32), 2 * _INT64_END)
+    else:
+        result = operation(value, operand)
+    return (result + _INT64_END) % (2 * _INT64_END) - _INT64_END
+
+
 _OPERATIONS: Final = {b"JSON.NUMINCRBY": add, b"JSON.NUMMULTBY": mul, b"JSON.NUMPOWBY": _power}
 
 
@@ -75,7 +91,12 @@ _OPERATIONS: Final = {b"JSON.NUMINCRBY": add, b"JSON.NUMMULTBY": mul, b"JSON.NUM
 @write_command("NUMINCRBY", 4)
 def calculate(keyspace: Keyspace, argv: Argv) -> Reply:
     operation: Any = _OPERATIONS[argv[0].upper()]
-    operand = parse_json(canonical(argv[3]))
+    is_imported = (
+        argv[3].startswith(IMPORTED_OPERAND)
+        and keyspace.context.semantics >= JSON_REPLAY_SEMANTICS
+        and keyspace.imports.is_open()
+    )
+    operand = parse_json(canonical(argv[3][1:] if is_imported else argv[3]))
     if type(operand) not in (int, float):
         raise CommandError(b"ERR bad input number: the operand must be a JSON number")
     update = _Update(keyspace, argv, float, int)
@@ -84,7 +105,10 @@ def calculate(keyspace: Keyspace, argv: Argv) -> Reply:
 
     def compute(value: Any) -> Any:
         try:
-            result = operation(value, operand)
+            if is_imported:
+                result = _with_64_bits(operation, value, operand)
+            else:
+                result = operation(value, operand)
             if isfinite(result):
                 return result
         except ArithmeticError:

@@ -11,6 +11,7 @@ from respkv.json.paths import Location, Path, logged_path
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import Document, canonical, parse_json
+from respkv.semantics import JSON_REPLAY_SEMANTICS
 from respkv.wire.reply import OK, Reply
 
 NOT_AT_ROOT: Final = b"ERR new objects must be created at the root"
@@ -74,8 +75,11 @@ def merge(keyspace: Keyspace, argv: Argv) -> Reply:
     editor.check_room(locations, text)
     if len(locations) > 1 and text.startswith(b"{"):
         editor.budget.charge((len(locations) - 1) * text.count(b'":') * CHANGE_WORK)
+    keeps_nulls = keyspace.context.semantics >= JSON_REPLAY_SEMANTICS
     for location in locations:
-        if text != b"null" or not (location and isinstance(location[-1], str)):
+        if keeps_nulls and (text == b"null" or not editor.matches):  # as in RedisJSON
+            editor.put(location, parse_json(text))
+        elif text != b"null" or not (location and isinstance(location[-1], str)):
             _merge(editor, location, editor.matches.get(location), parse_json(text))
         elif editor.matches:
             editor.delete(location)

@@ -43,6 +43,7 @@ class _File:
         self.libraries: list[bytes] = []
         self.indexes: Definitions = {}
         self.has_unread_indexes = False
+        self.is_from_valkey = False
         self._file = file
         self._name = str(path)
         first = file.read(1)
@@ -53,7 +54,7 @@ class _File:
         if self._has_snapshot:
             rdb = RdbFile(self._file, self._name, unsupported)
             yield from rdb.records(progressed)
-            self.libraries = rdb.libraries
+            self.libraries, self.is_from_valkey = rdb.libraries, rdb.is_from_valkey
             self.indexes, self.has_unread_indexes = rdb.indexes, rdb.has_unread_indexes
             self.commands_at = rdb.end if rdb.has_tail else self.size
 
@@ -100,12 +101,13 @@ def _opened(path: Path, resources: ExitStack) -> _File:
 
 def _inspect(files: list[_File], deployment: Deployment, request: Request) -> Inventory:
     inventory = Inventory(request, time_ms_of(deployment.router.call(b"TIME")))
+    doubts = Unsupported()  # reported after the replay, which finds more of them
     with progress_bar("checking", sum([file.size for file in files]), "B") as bar:
         for file in files:
             inventory.add(file.records(inventory.unsupported, bar.update))
             inventory.libraries += len(file.libraries)
             inventory.add_indexes(file.indexes, deployment)
-            translator = Translator(deployment, request, inventory.unsupported)
+            translator = _translator(files, deployment, request, inventory.unsupported, doubts)
             for argv in file.commands(bar.update):
                 inventory.commands += bool(translator.translate(argv, file.time_ms))
     if any([file.has_unread_indexes for file in files]):
@@ -117,16 +119,31 @@ def _inspect(files: list[_File], deployment: Deployment, request: Request) -> In
 
 def _write(files: list[_File], batches: Batches, inventory: Inventory, replaces: bool) -> None:
     skipped = Unsupported()  # reported already
+    doubts = Unsupported()
     with progress_bar("importing", sum([file.size for file in files]), "B") as bar:
         for file in files:
             write_keys(batches, file.records(skipped, bar.update), inventory.expired_ms, replaces)
             write_libraries(batches, file.libraries)
             if file.indexes:
                 write_indexes(batches, inventory.indexes)
-            translator = Translator(batches.deployment, batches.request, skipped)
+            translator = _translator(files, batches.deployment, batches.request, skipped, doubts)
             for argv in file.commands(bar.update):
                 writes = translator.translate(argv, file.time_ms)
                 write_command(batches, translator, writes, NO_OFFSET)
+    if doubts.counts:
+        inventory.warnings.append(doubts.warning())
+
+
+def _translator(
+    files: list[_File],
+    deployment: Deployment,
+    request: Request,
+    unsupported: Unsupported,
+    doubts: Unsupported,
+) -> Translator:
+    """Only a snapshot names the server, so commands without one count as those of Redis."""
+    has_redis_json = not any([file.is_from_valkey for file in files])
+    return Translator(deployment, request, unsupported, doubts, has_redis_json)
 
 
 def import_by_scan(

@@ -33,7 +33,7 @@ _ARRAY_STRINGS: Final = (0, 3)
 
 
 class Unsupported:
-    """Counts what cannot be imported, by kind, with the first key of each."""
+    """Counts what cannot be imported, or not with certainty, by kind, with the first key of each."""
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
@@ -51,6 +51,13 @@ class Unsupported:
         return "; ".join(
             f"{kind} ({self.counts[kind]:,}{'' if key is None else f', such as {shown(key)}'})"
             for kind, key in self._examples.items()
+        )
+
+    def warning(self) -> str:
+        """Return the message for commands that were applied, but whose effect is in doubt."""
+        return (
+            f"these commands may have acted differently at the source: {self.describe()}. An "
+            "import of a new snapshot avoids replaying them"
         )
 
     def refusal(self) -> str:

@@ -84,9 +84,9 @@ class RdbFile:
         self._size = file.seek(0, os.SEEK_END)
         header = self._read(0, HEADER_BYTES)
         self.version = _version_of(header, name)
-        is_valkeys = header.startswith(b"VALKEY") or self.version == VALKEY_9
+        self.is_from_valkey = header.startswith(b"VALKEY") or self.version == VALKEY_9
         # The known version whose numbers for types and opcodes the file shares
-        self._dialect = VALKEY_9 if is_valkeys else min(self.version, REDIS_8_10)
+        self._dialect = VALKEY_9 if self.is_from_valkey else min(self.version, REDIS_8_10)
         self._opcodes = {*_OPCODES, *(() if is_valkey(self._dialect) else _REDIS_OPCODES)}
         self._templates = Templates()
         if self._size > HEADER_BYTES + 40 and _END_MARK.fullmatch(self._read(self._size - 40, 40)):
@@ -241,6 +241,8 @@ class RdbFile:
             name, value = reader.strings(2)
             if name == b"repl-stream-db" and value.isdigit():
                 self.stream_db = int(value[:10])
+            elif name == b"valkey-ver":
+                self.is_from_valkey = True
             elif name == opcodes.INDEX_FIELD:
                 packed = Reader(value)
                 name, *arguments = packed.strings(max(1, packed.count()))

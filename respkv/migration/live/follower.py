@@ -33,6 +33,7 @@ from respkv.remote.client import Refused
 RETRY_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open
 ROUND_SECONDS: Final = 0.02  # between rounds without a backlog: each costs every partition an entry
+_VALKEY_JSON: Final = b"module:name=json,"  # in INFO; RedisJSON has the name ReJSON
 
 PHASES: Final = ("connecting", "receiving", "checking", "loading", "following")
 CONNECTING, RECEIVING, CHECKING, LOADING, FOLLOWING = PHASES
@@ -61,6 +62,7 @@ class Follower:
         self._request = request
         self._report = report
         self._batches = Batches(deployment, shard.slots, request)
+        self._doubts = Unsupported()
         self._stopped = threading.Event()
         self._link: Link | None = None
         self._oldest_ms = 0  # the arrival of the first command that is not committed; 0: none
@@ -220,7 +222,10 @@ class Follower:
 
     def _apply_stream(self, link: Link) -> None:
         batches, stream, unsupported = self._batches, CommandStream(link.offset), Unsupported()
-        translator = Translator(self._deployment, self._request, unsupported)
+        modules = self._server.call(self._shard.address, "INFO", "modules")
+        translator = Translator(
+            self._deployment, self._request, unsupported, self._doubts, _VALKEY_JSON not in modules
+        )
         translator.db = batches.stream_db
         self._begin(FOLLOWING)
         self.commands = 0
@@ -254,13 +259,15 @@ class Follower:
         except ValueError as error:
             raise MigrationError(f"the stream of {self._name} is malformed {error}") from None
         for argv, end in commands:
-            kinds = len(unsupported.counts)
+            kinds, doubted_kinds = len(unsupported.counts), len(self._doubts.counts)
             writes = translator.translate(argv, time_ms)
             if len(unsupported.counts) > kinds:
                 if not self._request.skips_unsupported:
                     raise MigrationError(unsupported.refusal())
                 self._event("skipped", f"skipping {unsupported.describe()}")
             write_command(self._batches, translator, writes, end)
+            if len(self._doubts.counts) > doubted_kinds:
+                self._event("warning", f"warning: {self._doubts.warning()}")
             self.commands += bool(writes)
 
 

@@ -90,6 +90,7 @@ class Deployment:
             if code_of(refusal) != "ERR":
                 raise
             self.has_fencing = False
+        self.semantics: int = max([0, *[each.get("semantics", 0) for each in status["replicas"]]])
         probe = partial(self.router.call, key=PROBED_KEY)
         self.missing_types = set() if self.has_fencing else missing_types(probe)
         if refuses_writes and not self.has_fencing:

@@ -7,16 +7,20 @@ import respkv.json.commands  # noqa: F401 - both fill the command table
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import BadDataFormat, CommandError
+from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
-from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8, VALKEY_9
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import dump_value, load_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import can_run, index_command
-from respkv.migration.unsupported import Unsupported, unsupported_kind
+from respkv.migration.target.json_numbers import as_redis_stores
+from respkv.migration.target.json_writes import JsonWrites
+from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
 from respkv.remote.capacity import UPGRADE
+from respkv.semantics import JSON_REPLAY_SEMANTICS
 from respkv.wire.run import Argv
 
 # The target's database, a key of the command or b"", and the command with its name in upper case
@@ -33,14 +37,27 @@ _UNITS_MS: Final = {
 
 
 class Translator:
-    """Translates the commands of one stream in order. `db` is the source's selected database."""
+    """Translates the commands of one stream in order. `db` is the source's selected database.
 
-    def __init__(self, deployment: Deployment, request: Request, unsupported: Unsupported) -> None:
+    `doubts` counts the commands that are applied, but may have had another effect at the source.
+    """
+
+    def __init__(
+        self,
+        deployment: Deployment,
+        request: Request,
+        unsupported: Unsupported,
+        doubts: Unsupported,
+        has_redis_json: bool,
+    ) -> None:
         self.db = 0
         self.is_in_transaction = False
+        has_semantics = deployment.semantics >= JSON_REPLAY_SEMANTICS
+        self.json = JsonWrites(has_redis_json, has_semantics, unsupported, doubts)
         self._deployment = deployment
         self._request = request
         self._unsupported = unsupported
+        self._has_redis_json = has_redis_json
 
     def translate(self, argv: Argv, time_ms: int) -> list[Write]:
         """Return the writes for a command that ran no later than `time_ms`.
@@ -103,6 +120,12 @@ class Translator:
                 self._unsupported.add("search indexes outside database 0", call[1])
                 return []
             return [(0, b"", call)] if can_run(call, self._deployment, self._unsupported) else []
+        if name in JSON_WRITES:
+            if self._deployment.missing_types:
+                raise MigrationError(
+                    f"the target lacks the source's command {_shown(argv)}: {UPGRADE}"
+                )
+            return [(db, each[1], each) for each in self.json.translate(argv)]
         try:
             command = resolve(argv)
         except CommandError:
@@ -110,8 +133,6 @@ class Translator:
         if command is None or not (is_importable(command) or name in GEO_STORES):
             self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
             return []
-        if command.group == "json" and self._deployment.missing_types:
-            raise MigrationError(f"the target lacks the source's command {_shown(argv)}: {UPGRADE}")
         if name in _RESTORES:
             argv = self._restore(argv)
             command = resolve(argv)
@@ -124,9 +145,12 @@ class Translator:
         """Return RESTORE with a payload that every release reads, or DEL if the value is lost."""
         payload = argv[3]
         kind, version = unsupported_kind(payload), version_of(payload)
-        if not kind and version > REDIS_8_8 and version != VALKEY_9:
+        if not kind and (payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9)):
             try:
-                argv[3] = portable_payload(load_value(payload, body_bytes(payload), version))
+                name, content = load_value(payload, body_bytes(payload), version)
+                if name == JSON_TYPE and self._has_redis_json:  # which has parsed the text again
+                    content = as_redis_stores(content)
+                argv[3] = portable_payload((name, content))
             except BadDataFormat:
                 kind = f"keys of type {payload[0]} of RDB version {version}"
         if not kind:
@@ -149,11 +173,6 @@ def _split(argv: Argv) -> list[Argv]:
     name = argv[0]
     if name in (b"DEL", b"UNLINK"):
         return [[name, key] for key in argv[1:]]
-    if name == b"JSON.MSET":
-        by_key: dict[bytes, Argv] = {}
-        for at in range(1, len(argv), 3):
-            by_key.setdefault(argv[at], [name]).extend(argv[at : at + 3])
-        return list(by_key.values())
     pairs, options = argv[1:], []
     if name == b"MSETEX":
         end = 2 + 2 * int(argv[1])

@@ -13,6 +13,7 @@ from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
 from respkv.migration.target.deployment import COMMAND
 from respkv.migration.target.indexes import CREATE, DROP
+from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.target.translation import GEO_STORES, Translator, Write, portable_payload
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.indexes import Definitions, drop_index, put_index
@@ -77,8 +78,7 @@ def write_command(batches: Batches, translator: Translator, writes: list[Write],
     """Queue the writes of the command that ends at the offset `end`, or at NO_OFFSET in a file."""
     name = writes[0][2][0] if writes else b""
     is_outside = name in _OUTSIDE_BATCHES or (
-        name in JSON_WRITES
-        and not all([JSON_WRITES[name].has_plain_paths(each[2]) for each in writes])
+        name in JSON_WRITES and any([translator.json.needs_document(each[2]) for each in writes])
     )
     if is_outside:
         batches.flush()  # so that a restart repeats no earlier command, and at most this one
@@ -92,8 +92,10 @@ def write_command(batches: Batches, translator: Translator, writes: list[Write],
             _change_index(batches, argv)
         elif argv[0] == b"FLUSHDB":
             batches.clear(db)
+        elif batches.is_due(key) and name in JSON_WRITES:
+            _resolve_path(batches, translator.json, db, argv)
         elif batches.is_due(key):
-            (_resolve_paths if name in JSON_WRITES else _store_geo_search)(batches, db, key, argv)
+            _store_geo_search(batches, db, key, argv)
     if batches.size >= (TRANSACTION_BYTES_MAX if translator.is_in_transaction else ROUND_BYTES):
         batches.send()
 
@@ -125,9 +127,9 @@ def _run_function(batches: Batches, argv: Argv) -> None:
             ) from None
 
 
-def _resolve_paths(batches: Batches, db: int, key: bytes, argv: Argv) -> None:
-    """Queue a JSON write with its queries replaced by their matches, as a leader would log it."""
-    router = batches.deployment.router
+def _resolve_path(batches: Batches, json: JsonWrites, db: int, argv: Argv) -> None:
+    """Queue a JSON write with its query replaced by the matches, as a leader would log it."""
+    router, key = batches.deployment.router, argv[1]
 
     def find(name: bytes) -> Document | None:
         text = router.call(COMMAND, b"DOCUMENT", name, key=name)
@@ -135,7 +137,8 @@ def _resolve_paths(batches: Batches, db: int, key: bytes, argv: Argv) -> None:
 
     router.select(db)
     try:
-        batches.add(db, key, pack_command(tuple(JSON_WRITES[argv[0]].resolved(argv, find))))
+        if call := json.resolved(argv, find) if json.needs_document(argv) else argv:
+            batches.add(db, key, pack_command(tuple(call)))
     except CommandError as error:
         raise MigrationError(
             f"respkv refuses the path of the source's {argv[0].decode()} {shown(key)} "
