@@ -52,5 +52,6 @@ CHECKPOINT_SEMANTICS: Final = 6
 
 # RESTORE tries payloads of any RDB version, and reads hash templates and short back-lengths.
 PAYLOAD_SEMANTICS: Final = 7
-# JSON.MERGE keeps the nulls that RedisJSON keeps, and an import computes with 64 bits as it does.
+# JSON.MERGE keeps the nulls that RedisJSON keeps, an import computes with 64 bits as RedisJSON does,
+# and RESPKV.IMPORT CORRECT exists.
 JSON_REPLAY_SEMANTICS: Final = 7

@@ -10,10 +10,11 @@ from respkv.commands.hyperloglog.encoding import registers_of
 from respkv.commands.hyperloglog.sparse import HEADER_BYTES
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
-from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyReader
+from respkv.migration.target.json_numbers import differ_by_rounding
 from respkv.migration.unsupported import refused_kind, unsupported_kind
 from respkv.remote.indexes import is_same_index
 
@@ -30,12 +31,16 @@ INDEX: Final = "index"
 
 @dataclass
 class Difference:
-    """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line."""
+    """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line.
+
+    `rounded` has the texts of both sides, if they are documents that differ only by rounding.
+    """
 
     kind: str
     db: int
     key: bytes
     deadlines_ms: tuple[int, int] = (0, 0)
+    rounded: tuple[bytes, bytes] | None = None
 
     def describe(self, first: str, second: str) -> str:
         """Return a line that names the two servers as given."""
@@ -48,7 +53,7 @@ class Difference:
             ONLY_IN_FIRST: f"is missing in {second}",
             ONLY_IN_SECOND: f"is missing in {first}",
             TYPE: "has different types",
-            VALUE: "has different values",
+            VALUE: "has differently rounded floats" if self.rounded else "has different values",
             DEADLINE: f"has the deadline {one} in {first}, and {other} in {second}",
         }
         return f"key {shown(self.key)} of database {self.db} {problems[self.kind]}"
@@ -117,7 +122,21 @@ class Comparison:
         for key in keys:
             one, other = firsts.get(key), seconds.get(key)
             if one != other and (kind := self._kind_of_difference(key, one, other, now_ms)):
-                yield Difference(kind, db, key, (one[1] if one else 0, other[1] if other else 0))
+                deadlines_ms = one[1] if one else 0, other[1] if other else 0
+                rounded = self._rounded(key, one, other) if kind == VALUE else None
+                yield Difference(kind, db, key, deadlines_ms, rounded)
+                # Correcting the floats must not hide a second difference.
+                if rounded and abs(deadlines_ms[0] - deadlines_ms[1]) > self._tolerance_ms:
+                    yield Difference(DEADLINE, db, key, deadlines_ms)
+
+    def _rounded(
+        self, key: bytes, one: Dumped | None, other: Dumped | None
+    ) -> tuple[bytes, bytes] | None:
+        if not (one and other and one[0][0] == MODULE) or unsupported_kind(one[0]):
+            return None
+        first = self._readers[0].value_of(key, one[0])[1]
+        second = self._readers[1].value_of(key, other[0])[1]
+        return (first, second) if differ_by_rounding(first, second) else None
 
     def _is_unsupported(self, key: bytes, payload: bytes) -> bool:
         reader = self._readers[0]

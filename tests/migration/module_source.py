@@ -82,6 +82,8 @@ def module_source(version, indexes, stream=b"", replies=None, file=None):
     file = file or snapshot(version)
 
     def reply(name, *arguments):
+        if name == b"PSYNC" and arguments[0] == b"id":
+            return b"+CONTINUE id\r\n" + stream[int(arguments[1]) - 1 :]
         if name == b"PSYNC":
             return b"+FULLRESYNC id 0\r\n$%d\r\n%b%b" % (len(file), file, stream)
         if arguments[:1] == (b"ACK",):

@@ -9,7 +9,8 @@ from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.primitives import pack_string
 from respkv.migration.target.json_numbers import as_redis_stores
 from tests.backup.tools import fail, succeed
-from tests.migration.module_source import commands, module_value
+from tests.backup.workload import FAR_DEADLINE_MS
+from tests.migration.module_source import commands, module_source, module_value
 from tests.migration.test_command import applied, opening
 from tests.migration.test_rdb_versions import rdb, restore_command
 
@@ -127,3 +128,43 @@ def test_an_option_that_respkv_lacks_is_named_before_any_write(target, tmp_path)
     assert not target.all_keys()
     succeed(*words, "--skip-unsupported")
     assert target.run("JSON.GET 0", "JSON.GET 1") == [b"[0.1]", b"1"]
+
+
+def source_with(text, *lines):
+    """Return a source whose stream has these commands, and that then holds `text` at the key d."""
+    payload = seal(b"\7" + module_value("ReJSON-RL", 3, b"\5" + pack_string(text.encode())))
+    return module_source(3, {}, commands(*lines), replies={b"DUMP": payload})
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("sent", "stored", "is_copied"),
+    [
+        (f"[{SENT}]", f"[{STORED}]", False),
+        (f"[{SENT}]", f"[{SENT}]", True),
+        ("[0.000244140625]", "[0.00024414062]", True),
+    ],
+)
+def test_a_cut_over_ends_with_the_floats_of_the_source(target, sent, stored, is_copied):
+    with source_with(stored, f"JSON.SET d $ {sent}") as url:
+        words = "--finish", "--no-pause", "--refuse-writes", "--port", target.port
+        assert bool(succeed("import", url, *words)["warnings"]) == is_copied
+    assert target.run("JSON.GET d", "PEXPIRETIME d") == [stored.encode(), FAR_DEADLINE_MS]
+
+
+@pytest.mark.system
+def test_a_cut_over_blames_a_client_only_if_one_has_written(target):
+    with source_with(f"[{STORED}]", "JSON.SET d $ [0.9452706955539]") as url:
+        words = "import", url, "--finish", "--no-pause", "--port", target.port
+        error = fail(*words)
+        assert "'d' of database 0 has different values" in error
+        assert "a client" not in error.lower()
+        target.run(f"JSON.SET d $ [{SENT}]")
+        assert "rounded floats. A client has written" in fail(*words)
+
+
+def test_a_document_is_corrected_only_if_it_is_unchanged_and_the_import_is_open():
+    lines = [opening(b"report"), "JSON.SET k $ 1"]
+    lines += "RESPKV.IMPORT CORRECT k 1 2", "RESPKV.IMPORT CORRECT k 1 3"
+    lines += "RESPKV.IMPORT END k finished", "RESPKV.IMPORT CORRECT k 2 4"
+    assert applied(Keyspace(), 1, *lines, semantics=7).lookup(b"k").dump() == b"2"

@@ -73,4 +73,5 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
 
 
 def _fields(difference: Difference) -> dict[str, Any]:
-    return vars(difference) | {"key": difference.key.decode(errors="backslashreplace")}
+    key, is_rounded = difference.key.decode(errors="backslashreplace"), bool(difference.rounded)
+    return vars(difference) | {"key": key, "rounded": is_rounded}

@@ -30,6 +30,7 @@ from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.keyspace.types.document import Document
 from respkv.semantics import (
     FENCING_SEMANTICS,
+    JSON_REPLAY_SEMANTICS,
     JSON_SEMANTICS,
     NEWER_COMMANDS_SEMANTICS,
     SPLIT_SEMANTICS,
@@ -190,6 +191,17 @@ def deadline(keyspace: Keyspace, argv: Argv) -> Reply:
     """DEADLINE key unix-ms: PEXPIREAT for the cut-over, which has no effect after the import."""
     if keyspace.imports.is_open():
         call = [b"PEXPIREAT", *argv[2:]]
+        with _own_writes(keyspace):
+            resolve(call).handler(keyspace, call)
+    return OK
+
+
+@_subcommand("CORRECT", 5, WRITE | DENYOOM, JSON_REPLAY_SEMANTICS)
+def correct(keyspace: Keyspace, argv: Argv) -> Reply:
+    """CORRECT key old new: replace a JSON document that still has the text `old`, like DEADLINE."""
+    value = keyspace.lookup(argv[2]) if keyspace.imports.is_open() else None
+    if isinstance(value, Document) and value.dump() == argv[3]:
+        call = [b"JSON.SET", argv[2], b"$", argv[4]]
         with _own_writes(keyspace):
             resolve(call).handler(keyspace, call)
     return OK

@@ -18,11 +18,16 @@ from respkv.migration.target.deployment import COMMAND, FINISHED, Deployment, Po
 from respkv.remote.client import Refused, Unreachable, pack_command
 from respkv.remote.errors import ToolError
 from respkv.remote.pipeline import Pipeline
+from respkv.semantics import JSON_REPLAY_SEMANTICS
 
 POLL_SECONDS: Final = 0.01
 CAUGHT_UP_SECONDS: Final = 1.0  # writes are paused only once the lag is below this
 PAUSE_HOURS: Final = 24  # a client that was not switched must not write to the source unnoticed
 DIFFERENCES_SHOWN: Final = 10
+_REPLAYED: Final = (
+    "a replayed command may have acted differently, or the source may have changed without "
+    "replicating it"
+)
 
 
 @dataclass
@@ -215,18 +220,19 @@ class Cutover:
         deployment, only_db = self._deployment, self._request.only_db
         pair = None if only_db is None else (only_db, 0 if deployment.is_cluster_mode else only_db)
         differences: list[Difference] = []
-        expire = (COMMAND, b"DEADLINE") if deployment.has_fencing else (b"PEXPIREAT",)
+        written, rounded = deployment.client_writes(), 0
         corrections = Pipeline(deployment.router)
         with self._readers() as (source, target):
             comparison = Comparison(source, target, self._request.skips_unsupported)
             for each in comparison.differences(pair):
-                if source.has_absolute_deadlines or not _is_late_deadline(each):
+                correction = self._correction(each, source.has_absolute_deadlines, bool(written))
+                if correction is None:
                     differences.append(each)
                     if len(differences) == DIFFERENCES_SHOWN:
                         break
                     continue
-                db = each.db if pair is None else pair[1]
-                commands = (b"SELECT", db), (*expire, each.key, each.deadlines_ms[0] or 1)
+                rounded += bool(each.rounded)
+                commands = (b"SELECT", each.db if pair is None else pair[1]), correction
                 corrections.add(each.key, b"".join(map(pack_command, commands)), 2)
         corrections.flush()
         deployment.close()  # its connections have other databases selected
@@ -234,9 +240,14 @@ class Cutover:
             if deployment.is_finished():  # by another cut-over, and clients have switched
                 raise ImportEnded(FINISHED)
             listed = "; ".join([each.describe("the source", "the target") for each in differences])
+            cause = deployment.client_writes() or _REPLAYED
             raise MigrationError(
-                f"the two sides differ: {listed}. If a client has written to the target, empty it "
-                "with FLUSHALL, and import again"
+                f"the two sides differ: {listed}. {cause[0].upper()}{cause[1:]}. Empty the target "
+                "with FLUSHALL and import again, which copies everything from a new snapshot"
+            )
+        if rounded:
+            warnings.append(
+                f"documents that were copied again, as the source has rounded floats: {rounded:,}"
             )
         warnings += comparison.warnings
         if comparison.skipped:
@@ -246,6 +257,18 @@ class Cutover:
         if not comparison.has_compared_functions:
             warnings.append("functions were not compared, because a server refuses FUNCTION DUMP")
         return comparison.keys - comparison.skipped
+
+    def _correction(
+        self, difference: Difference, has_absolute_deadlines: bool, is_written: bool
+    ) -> tuple[bytes | int, ...] | None:
+        """Return the command that removes a difference which the stream could not convey."""
+        deployment, key = self._deployment, difference.key
+        if not has_absolute_deadlines and _is_late_deadline(difference):
+            expire = (COMMAND, b"DEADLINE") if deployment.has_fencing else (b"PEXPIREAT",)
+            return *expire, key, difference.deadlines_ms[0] or 1
+        if is_written or deployment.semantics < JSON_REPLAY_SEMANTICS or not difference.rounded:
+            return None
+        return COMMAND, b"CORRECT", key, difference.rounded[1], difference.rounded[0]
 
 
 def _is_at(stored: bytes | None, info: dict[str, str]) -> bool:

@@ -1,4 +1,4 @@
-"""Rewrites the numbers in a JSON text as those that RedisJSON stores for them.
+"""The numbers that RedisJSON stores for those in a JSON text.
 
 RedisJSON replicates a command's text, and does not round its numbers correctly. It collects as many
 digits as fit into 64 bits, converts them to a float, and scales that by a power of ten. Each step
@@ -6,9 +6,13 @@ rounds, so about one 17-digit number in ten ends at a neighbour of the nearest f
 `-0` and the integers beyond 64 bits as floats.
 """
 
+import json
 import re
-from math import isfinite
-from typing import Final
+from array import array
+from math import isfinite, ulp
+from typing import Any, Final
+
+ROUNDING_ULPS_MAX: Final = 8  # each parse by RedisJSON can move a float by one or two
 
 _DIGITS_END: Final = 1 << 64
 _POWER_MAX: Final = 308
@@ -23,6 +27,32 @@ _STRING_OR_NUMBER: Final = re.compile(
 def as_redis_stores(text: bytes) -> bytes:
     """Return a text from which a correct parser gets the numbers that RedisJSON gets from `text`."""
     return _STRING_OR_NUMBER.sub(_rewritten, text) if _MAY_DIFFER.search(text) else text
+
+
+def differ_by_rounding(one: bytes, other: bytes) -> bool:
+    """Return whether two documents are equal but for the last bits of their floats."""
+    try:
+        return _are_close(json.loads(one), json.loads(other), is_element=False)
+    except (ValueError, OverflowError, RecursionError):
+        return False
+
+
+def _are_close(one: Any, other: Any, is_element: bool) -> bool:
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(
+            _are_close(value, other[name], is_element=False) for name, value in one.items()
+        )
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(
+            _are_close(value, other[at], is_element=True) for at, value in enumerate(one)
+        )
+    if {type(one), type(other)} not in ({float}, {float, int}):
+        return type(one) is type(other) and bool(one == other)
+    if abs(one - other) <= ROUNDING_ULPS_MAX * ulp(one):
+        return True
+    # Since 8.4, RedisJSON stores an array in 32 bits if that is exact, and prints fewer digits.
+    narrowed = array("f", [one, other])
+    return is_element and narrowed[0] == narrowed[1] and narrowed[0] in (one, other)
 
 
 def _rewritten(match: re.Match[bytes]) -> bytes:
