@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from respkv.backup.progress import progress_bar
@@ -34,6 +34,7 @@ class Difference:
     """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line.
 
     `rounded` has the texts of both sides, if they are documents that differ only by rounding.
+    `parts` names what differs of an index whose definitions are the same.
     """
 
     kind: str
@@ -41,11 +42,14 @@ class Difference:
     key: bytes
     deadlines_ms: tuple[int, int] = (0, 0)
     rounded: tuple[bytes, bytes] | None = None
+    parts: list[str] = field(default_factory=list)
 
     def describe(self, first: str, second: str) -> str:
         """Return a line that names the two servers as given."""
         if self.kind == LIBRARY:
             return f"the function library {shown(self.key)} differs, or is missing on one side"
+        if self.parts:
+            return f"the search index {shown(self.key)} differs in: {', '.join(self.parts)}"
         if self.kind == INDEX:
             return f"the search index {shown(self.key)} differs, or is missing on one side"
         one, other = [deadline_ms or "none" for deadline_ms in self.deadlines_ms]
@@ -69,7 +73,10 @@ class Comparison:
         self.keys = 0  # of the first server, that were compared
         self.has_compared_functions = False
         self.skipped = 0  # keys of unsupported types, that only the first server has
+        self.skipped_indexes = 0  # that the second server lacks, or lacks a part of
+        self.is_partial = False  # indexes were not compared
         self.warnings: list[str] = []
+        self.unrevealed: list[str] = []  # warnings about parts of indexes that were not compared
         self._readers = first, second
         self._skips_unsupported = skips_unsupported
         is_exact = first.has_absolute_deadlines and second.has_absolute_deadlines
@@ -105,14 +112,25 @@ class Comparison:
         ours, theirs = [reader.indexes() for reader in self._readers]
         if ours is None or theirs is None:
             self.warnings.append("indexes were not compared: a server refuses FT._LIST or FT.INFO")
+            self.is_partial = True
             return
+        first, second = self._readers
+        our_parts, their_parts = first.index_parts(ours), second.index_parts(theirs)
+        self.unrevealed += our_parts.warnings(first.server) + their_parts.warnings(second.server)
         for name in sorted({*ours, *theirs}):
+            difference = Difference(INDEX, 0, name)
             if is_same_index(ours.get(name, []), theirs.get(name, [])):
-                continue
+                one, other = our_parts.by_index.get(name, {}), their_parts.by_index.get(name, {})
+                difference.parts = sorted(
+                    [at for at in one | other if one.get(at) != other.get(at)]
+                )
+                if not difference.parts:
+                    continue
             if self._skips_unsupported and name in ours:
-                self.warnings.append(f"the search index {shown(name)} is missing or differs")
+                self.warnings.append(difference.describe(first.server.name, second.server.name))
+                self.skipped_indexes += 1
             else:
-                yield Difference(INDEX, 0, name)
+                yield difference
 
     def _compare(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
         if not keys:

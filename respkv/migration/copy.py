@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from respkv.backup.progress import progress_bar
-from respkv.migration.errors import BadFile, ImportEnded, MigrationError
+from respkv.migration.errors import BadFile, ImportEnded, MigrationError, shown
 from respkv.migration.files.aof import files_at, read_commands
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.inventory import Inventory
@@ -28,7 +28,7 @@ INCOMPLETE: Final = (
     "The import is incomplete: run the same command again, or empty the target with FLUSHALL."
 )
 UNREAD_INDEXES: Final = (
-    "the search indexes in the snapshot are not imported: create them again with FT.CREATE, or "
+    "the search indexes in the snapshot are not imported{}: create them again with FT.CREATE, or "
     "import from the running server"
 )
 
@@ -42,6 +42,7 @@ class _File:
         self.time_ms = status.st_mtime_ns // 1_000_000
         self.libraries: list[bytes] = []
         self.indexes: Definitions = {}
+        self.foreign_indexes: list[bytes] = []
         self.has_unread_indexes = False
         self.is_from_valkey = False
         self._file = file
@@ -56,6 +57,7 @@ class _File:
             yield from rdb.records(progressed)
             self.libraries, self.is_from_valkey = rdb.libraries, rdb.is_from_valkey
             self.indexes, self.has_unread_indexes = rdb.indexes, rdb.has_unread_indexes
+            self.foreign_indexes = list(rdb.foreign_indexes)
             self.commands_at = rdb.end if rdb.has_tail else self.size
 
     def commands(self, progressed: Progress) -> Iterator[Argv]:
@@ -110,8 +112,9 @@ def _inspect(files: list[_File], deployment: Deployment, request: Request) -> In
             translator = _translator(files, deployment, request, inventory.unsupported, doubts)
             for argv in file.commands(bar.update):
                 inventory.commands += bool(translator.translate(argv, file.time_ms))
-    if any([file.has_unread_indexes for file in files]):
-        inventory.warnings.append(UNREAD_INDEXES)
+    names = ", ".join(sorted({shown(name) for file in files for name in file.foreign_indexes}))
+    if names or any([file.has_unread_indexes for file in files]):
+        inventory.warnings.append(UNREAD_INDEXES.format(names and f" ({names})"))
     if inventory.commands:  # they may extend a deadline, so every key is written
         inventory.expired = inventory.expired_ms = 0
     return inventory
@@ -167,6 +170,9 @@ def import_by_scan(
         if codes is None:
             inventory.unsupported.add("functions, because the source refuses FUNCTION DUMP")
         inventory.add_indexes(reader.indexes(), deployment)
+        parts = reader.index_parts(inventory.indexes)
+        inventory.add_index_parts(parts.by_index)
+        inventory.warnings += parts.warnings(server)
         if is_dry_run:
             for records in _scanned(reader, counts, inventory.unsupported):
                 inventory.add(records)

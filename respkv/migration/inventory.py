@@ -1,7 +1,7 @@
 """What a source holds, found before anything is written: keys, memory, and what cannot be imported."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from respkv.admin.formatting import megabytes
@@ -71,6 +71,12 @@ class Inventory:
                 self.indexes[name] = arguments
                 if not is_same_index(arguments, own.get(name, arguments)):
                     self.warnings.append(f"the search index {shown(name)} replaces the target's")
+
+    def add_index_parts(self, *sources: Mapping[bytes, Iterable[str]]) -> None:
+        """Count the parts of `indexes` that their definitions omit, and that are therefore lost."""
+        for name in self.indexes:
+            for part in sorted({part for parts in sources for part in parts.get(name, ())}):
+                self.unsupported.add(f"{part} in search indexes", name)
 
     def _container_bytes(self, key: bytes, value: Neutral, size: int) -> int:
         sample = self._samples.setdefault((value[0], size.bit_length()), [0, 0])

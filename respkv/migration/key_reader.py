@@ -12,6 +12,7 @@ from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import load_value, payload_of
 from respkv.migration.errors import MigrationError, shown
+from respkv.migration.index_parts import IndexParts, read_index_parts
 from respkv.migration.server import Server, time_ms_of
 from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
 from respkv.remote.client import Refused, RespClient
@@ -148,6 +149,10 @@ class KeyReader:
     def indexes(self) -> Definitions | None:
         """Return the search indexes, which all masters share; None if they are not revealed."""
         return self.server.indexes(self._shards[0].address)
+
+    def index_parts(self, indexes: Definitions) -> IndexParts:
+        """Return the parts of these indexes that their definitions omit."""
+        return read_index_parts(self.server, self._shards[0].address, indexes)
 
     def value_of(self, key: bytes, payload: bytes) -> Neutral:
         """Decode a payload of this server."""

@@ -1,7 +1,9 @@
 """Data that respkv has no type for: how to name it, step over it in a file, and report it."""
 
 from collections import Counter
+from collections.abc import Iterator
 from string import ascii_lowercase, ascii_uppercase, digits
+from struct import unpack
 from typing import Final
 
 from respkv.errors import BadDataFormat, CommandError
@@ -19,7 +21,9 @@ KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
 JSON_TYPE: Final = Document.type_name
 OTHER_JSON_ENCODING: Final = "JSON documents in another encoding than version 3"
 # The types under which the search modules of Redis and Valkey store their state in a file
-SEARCH_STATES: Final = ("ft_index0", "scdtype00", "Vk-Search", "SchMgr-VS")
+REDIS_INDEXES: Final = "ft_index0"
+REDIS_DICTIONARIES: Final = "scdtype00"
+VALKEY_INDEXES: Final = ("Vk-Search", "SchMgr-VS")
 
 _PAYLOAD_KINDS: Final = {
     ARRAY: "keys of the type array",
@@ -126,17 +130,22 @@ def read_module_name(reader: Reader) -> str:
     return "".join([_NAME_CHARACTERS[number >> shift & 63] for shift in range(58, 9, -6)])
 
 
-def skip_module_items(reader: Reader) -> bool:
-    """Step over the items that a module has stored; return whether any is a string."""
-    has_strings = False
+def module_items(reader: Reader) -> Iterator[int | float | bytes]:
+    """Yield the items that a module has stored."""
     while (tag := reader.length()) != _END:
         if tag in (_SIGNED, _UNSIGNED):
-            reader.length()
-        elif tag in (_FLOAT, _DOUBLE):
-            reader.take(4 if tag == _FLOAT else 8)
+            yield reader.length()
+        elif tag == _FLOAT:
+            yield unpack("<f", reader.take(4))[0]
+        elif tag == _DOUBLE:
+            yield reader.double()
         elif tag == _STRING:
-            reader.string()
-            has_strings = True
+            yield reader.string()
         else:
             raise BadDataFormat
-    return has_strings
+
+
+def skip_module_items(reader: Reader) -> None:
+    """Step over the items that a module has stored."""
+    for _ in module_items(reader):
+        pass

@@ -25,6 +25,7 @@ _DEFAULTS: Final = {
     b"PAYLOAD_FIELD": b"__payload",
     b"INDEXALL": b"false",
 }
+_VALKEY_PUNCTUATION: Final = rb""",.<>{}[]"':;!@#$%^&*()-+=~/\|?"""
 _STATISTICS: Final = (b"SIZE", b"CAPACITY", b"USER_INDEXED_MEMORY")
 
 
@@ -40,9 +41,25 @@ def definition_from_info(reply: list[Any]) -> list[bytes]:
         words += map(_word, options)
     if isinstance(stopwords := info.get(b"STOPWORDS_LIST", info.get(b"STOP_WORDS")), list):
         words += b"STOPWORDS", *_counted(stopwords)
+    words += _text_options(info)
     words.append(b"SCHEMA")
     for attribute in info.get(b"ATTRIBUTES", []):
         words += _field(list(_flattened(attribute)))
+    return words
+
+
+def _text_options(info: dict[bytes, Any]) -> list[bytes]:
+    """Return the options for text that Valkey reports outside the definition, unless default."""
+    words: list[bytes] = []
+    if (language := _word(info.get(b"LANGUAGE", b"english"))).lower() != b"english":
+        words += [b"LANGUAGE", language]
+    punctuation = _word(info.get(b"PUNCTUATION", _VALKEY_PUNCTUATION))
+    if set(punctuation + b"?") != set(_VALKEY_PUNCTUATION):  # some releases lack the "?"
+        words += [b"PUNCTUATION", punctuation]
+    if (size := _word(info.get(b"MIN_STEM_SIZE", 4))) != b"4":
+        words += [b"MINSTEMSIZE", size]
+    if _word(info.get(b"WITH_OFFSETS", 1)) == b"0":
+        words.append(b"NOOFFSETS")
     return words
 
 

@@ -11,6 +11,7 @@ from tests.backup.tools import create, fail, run, succeed, wait_past
 from tests.harness.wait import wait_until
 from tests.migration import fuzz
 from tests.migration.data import content, fill, fill_large
+from tests.migration.module_source import commands
 from tests.migration.sources import KINDS, REDIS_6, REDIS_7, REDIS_8, VALKEY
 from tests.migration.tools import assert_equal
 from tests.migration.workload import write_some
@@ -183,3 +184,10 @@ def test_restore_takes_the_payloads_of_newer_servers(kind, start, target):
     target.call("FUNCTION", "RESTORE", source.data.call("FUNCTION", "DUMP"))
     assert content(target, REDIS_6) == content(source.data, REDIS_6)  # MIGRATE sends TTLs
     assert target.call("FCALL", "price", "0") == 7
+
+
+@pytest.mark.system
+def test_a_sort_whose_order_is_open_gets_a_warning(target, tmp_path):
+    (file := tmp_path / "log.aof").write_bytes(commands("SADD s a b", "SORT s BY w* ALPHA STORE l"))
+    (warning,) = succeed("import", file, "--port", target.port)["warnings"]
+    assert "SORT with BY and ALPHA" in warning

@@ -44,7 +44,7 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
             count += 1
             if count <= options.limit:
                 listed.append(difference)
-        warnings = one.warnings() + other.warnings() + comparison.warnings
+        warnings = one.warnings() + other.warnings() + comparison.warnings + comparison.unrevealed
         for reader, db in zip((one, other), named[:1] + named[-1:], strict=False):
             if reader.databases().keys() - {db}:
                 warnings.append(
@@ -58,7 +58,7 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
     if not comparison.has_compared_functions:
         lines.append("Functions were not compared: a server refuses FUNCTION DUMP.")
     lines += [f"Warning: {each}." for each in warnings]
-    verdict = f"{count:,} difference{'s' * (count != 1)}" if count else "both sides are equal"
+    verdict = f"{count:,} difference{'s' * (count != 1)}" if count else _verdict(comparison)
     lines.append(f"Compared {comparison.keys:,} key{'s' * (comparison.keys != 1)}: {verdict}.")
     result = {
         "equal": not count,
@@ -70,6 +70,13 @@ def _run(first: Server, second: Server, options: argparse.Namespace) -> int:
     }
     common.show(options, result, lines)
     return 1 if count else 0
+
+
+def _verdict(comparison: Comparison) -> str:
+    if comparison.skipped or comparison.skipped_indexes:
+        return "the sides differ only in what was skipped"
+    is_partial = comparison.is_partial or bool(comparison.unrevealed)
+    return "both sides are equal" + " in what could be compared" * is_partial
 
 
 def _fields(difference: Difference) -> dict[str, Any]:

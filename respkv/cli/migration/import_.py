@@ -199,8 +199,11 @@ def _finish(
     writes = "supported write" if request.skips_unsupported else "write"
     lines = [f"The target has every {writes} of {scope}, after {outcome.drain_seconds:.2f} s."]
     if outcome.compared_keys is not None:
+        verdict = (
+            "Nothing supported differs" if request.skips_unsupported else "Both sides are equal"
+        )
         lines.append(
-            f"Both sides are equal: {outcome.compared_keys:,} keys, compared in "
+            f"{verdict}: {outcome.compared_keys:,} keys, compared in "
             f"{outcome.compare_seconds:.2f} s."
         )
     lines += [f"Warning: {each}." for each in outcome.warnings]

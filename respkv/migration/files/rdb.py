@@ -20,11 +20,15 @@ from respkv.keyspace.rdb.values import LIST, MODULE, STRING, ZSET_2, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_10, VALKEY_9, is_known, is_valkey
 from respkv.keyspace.type_table.table import is_readable, read_value, value_kind
 from respkv.migration.errors import BadFile, shown
+from respkv.migration.files.search_state import parts_of_indexes
 from respkv.migration.unsupported import (
     ARRAY,
     JSON_TYPE,
-    SEARCH_STATES,
+    REDIS_DICTIONARIES,
+    REDIS_INDEXES,
+    VALKEY_INDEXES,
     Unsupported,
+    module_items,
     read_module_name,
     refused_kind,
     skip_module_items,
@@ -75,7 +79,8 @@ class RdbFile:
     def __init__(self, file: IO[bytes], name: str, unsupported: Unsupported) -> None:
         self.libraries: list[bytes] = []  # their code
         self.indexes: Definitions = {}  # only respkv writes them in a form that is read
-        self.has_unread_indexes = False
+        self.foreign_indexes: dict[bytes, list[str]] = {}  # with the parts that FT.INFO omits
+        self.has_unread_indexes = False  # there are others, of which not even the names are known
         self.stream_db = 0  # that is selected in the replication stream after this snapshot
         self.end = 0  # the offset after the checksum
         self._file = file
@@ -268,16 +273,29 @@ class RdbFile:
                 f"{self._name} has an unfinished slot migration {where}: let it end, and save again"
             )
         if opcode == opcodes.MODULE_STATE:
-            name, has_strings = read_module_name(reader), skip_module_items(reader)
-            if name in SEARCH_STATES:
-                self.has_unread_indexes |= has_strings  # an index has at least a name
-            elif name != JSON_TYPE:
-                self._unsupported.add(f"the state of the module type {name}")
+            self._read_module_state(reader)
             return
         for _ in range(reader.count()):
             reader.take(4)  # the class of the metadata
             skip_module_items(reader)
         self._unsupported.add("metadata that modules have attached to keys")
+
+    def _read_module_state(self, reader: Reader) -> None:
+        name = read_module_name(reader)
+        if name == REDIS_INDEXES:
+            items = list(module_items(reader))
+            parts = parts_of_indexes(items)
+            self.foreign_indexes |= parts or {}
+            self.has_unread_indexes |= parts is None and bytes in map(type, items)
+            return
+        kinds = set(map(type, module_items(reader)))
+        if name in VALKEY_INDEXES:
+            self.has_unread_indexes |= bytes in kinds  # an index has at least a name
+        elif name == REDIS_DICTIONARIES:
+            if float in kinds:  # each word has a score, and a dictionary may be empty
+                self._unsupported.add("the dictionaries of FT.DICTADD")
+        elif name != JSON_TYPE:
+            self._unsupported.add(f"the state of the module type {name}")
 
     def _read_end(self, reader: Reader) -> None:
         if self.version >= CHECKSUM_VERSION:

@@ -156,7 +156,7 @@ class Cutover:
             if others := [f"{keys:,} in database {db}" for db, keys in counts if db != only_db]:
                 warnings.append(f"keys of other databases were left out: {', '.join(others)}")
         if self._request.skips_unsupported:
-            warnings.append("any keys and commands of unsupported types were skipped")
+            warnings.append("any unsupported keys, commands and parts of indexes were skipped")
         return warnings
 
     def _catch_up(self) -> None:

@@ -10,6 +10,7 @@ from respkv.backup.scratch import scratch_directory
 from respkv.migration.command_stream import CommandStream
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import RdbFile
+from respkv.migration.index_parts import read_index_parts
 from respkv.migration.inventory import Inventory
 from respkv.migration.live.link import Link
 from respkv.migration.server import Server, Shard
@@ -198,6 +199,10 @@ class Follower:
         inventory.libraries = len(rdb.libraries)
         # These are newer than the snapshot. The stream repeats the changes between, to the same end.
         inventory.add_indexes(self._server.indexes(self._shard.address), self._deployment)
+        parts = read_index_parts(self._server, self._shard.address, inventory.indexes)
+        inventory.add_index_parts(parts.by_index, rdb.foreign_indexes)
+        if rdb.has_unread_indexes:  # otherwise the snapshot and the stream reveal all parts
+            inventory.warnings += parts.warnings(self._server)
         message = f"the snapshot of {self._name} holds:\n{inventory.describe()}"
         message += "".join([f"\nWarning: {each}." for each in inventory.warnings])
         self._event("snapshot", message, **inventory.fields())

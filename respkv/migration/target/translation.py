@@ -15,7 +15,7 @@ from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import dump_value, load_value
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.target.deployment import Deployment, Request
-from respkv.migration.target.indexes import can_run, index_command
+from respkv.migration.target.indexes import CREATE, can_run, index_command
 from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
@@ -57,7 +57,9 @@ class Translator:
         self._deployment = deployment
         self._request = request
         self._unsupported = unsupported
+        self._doubts = doubts
         self._has_redis_json = has_redis_json
+        self._has_created_index = False
 
     def translate(self, argv: Argv, time_ms: int) -> list[Write]:
         """Return the writes for a command that ran no later than `time_ms`.
@@ -75,6 +77,8 @@ class Translator:
                 self._check_databases(argv)
             if argv[0] == b"SWAPDB" and self._request.only_db is not None:
                 return []
+            if argv[0] == b"FLUSHDB" and self.db and self._has_created_index:
+                self._doubts.add("FLUSHDB outside database 0, at which Redis may drop all indexes")
             db = self._deployment.database_for(self.db, self._request)
             return [] if db is None else self._in_database(db, argv, time_ms)
         except (ValueError, IndexError, CommandError):
@@ -119,6 +123,7 @@ class Translator:
             if self.db:
                 self._unsupported.add("search indexes outside database 0", call[1])
                 return []
+            self._has_created_index |= call[0] == CREATE
             return [(0, b"", call)] if can_run(call, self._deployment, self._unsupported) else []
         if name in JSON_WRITES:
             if self._deployment.missing_types:
@@ -133,6 +138,8 @@ class Translator:
         if command is None or not (is_importable(command) or name in GEO_STORES):
             self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
             return []
+        if name == b"SORT" and {b"BY", b"ALPHA"} <= set(map(bytes.upper, argv[2:])):
+            self._doubts.add("SORT with BY and ALPHA, which leaves the order of ties open", argv[1])
         if name in _RESTORES:
             argv = self._restore(argv)
             command = resolve(argv)
