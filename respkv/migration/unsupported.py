@@ -2,17 +2,18 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from string import ascii_lowercase, ascii_uppercase, digits
 from struct import unpack
 from typing import Final
 
 from respkv.errors import BadDataFormat, CommandError
 from respkv.keyspace.rdb.file_format import KEY_METADATA
-from respkv.keyspace.rdb.payload import version_of
+from respkv.keyspace.rdb.payload import FOOTER_BYTES, version_of
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
-from respkv.keyspace.rdb.versions import is_valkey
-from respkv.keyspace.type_table.table import is_readable, value_kind
+from respkv.keyspace.rdb.versions import is_known, is_valkey
+from respkv.keyspace.type_table.table import is_readable, load_value, value_kind
 from respkv.keyspace.types.document import Document, canonical
 from respkv.migration.errors import shown
 
@@ -77,16 +78,21 @@ class Unsupported:
 
 def unsupported_kind(payload: bytes) -> str | None:
     """Return the kind of a DUMP payload's value if respkv lacks it, and otherwise None."""
-    version = version_of(payload)
-    reader = Reader(payload)
-    kind = value_kind(reader, reader.byte())
-    if is_readable(kind, version):
-        return None
+    version, kind = version_of(payload), payload[0]
     if kind == MODULE:
-        return _module_kind(read_module_name(reader))
+        reader = Reader(payload)
+        kind = value_kind(reader, reader.byte())
+        if kind == MODULE:
+            return _module_kind(read_module_name(reader))
+    if is_readable(kind, version):
+        if is_known(version):
+            return None
+        with suppress(BadDataFormat):  # a later version may have changed the type's encoding
+            load_value(payload, len(payload) - FOOTER_BYTES, version)
+            return None
     if kind in _PAYLOAD_KINDS and not is_valkey(version):
         return _PAYLOAD_KINDS[kind]
-    return f"keys of type {kind} of RDB version {version}"
+    return f"keys of type {payload[0]} of RDB version {version}"
 
 
 def refused_kind(value: Neutral) -> str | None:

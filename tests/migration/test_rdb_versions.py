@@ -171,8 +171,9 @@ def test_a_running_redis_8_10_is_followed_and_scanned(target):
 
 
 @pytest.mark.system
-def test_a_scan_skips_a_key_of_an_unknown_type_on_request(target):
-    with module_source(3, {}, replies={b"DUMP": seal(b"\x21new", 16)}) as url:
+@pytest.mark.parametrize("kind", [33, 16])
+def test_a_scan_skips_a_key_of_an_unknown_type_or_form_on_request(target, kind):
+    with module_source(3, {}, replies={b"DUMP": seal(b"%c\3new" % kind, 16)}) as url:
         words = "import", url, "--scan", "--port", target.port
-        assert "type 33 of RDB version 16" in fail(*words, "--dry-run")
+        assert f"type {kind} of RDB version 16" in fail(*words, "--dry-run")
         assert succeed(*words, "--skip-unsupported")["keys"] == 0

@@ -22,7 +22,8 @@ def with_long_back_lengths(packed: bytes) -> bytes:
         [start in packed for start in _STARTS]
     ):
         return packed
-    parts, copied, at = [], 4, _HEADER_BYTES
+    parts: list[bytes] = []
+    copied, at = 4, _HEADER_BYTES
     while at + 5 < len(packed):
         size = _element_size(packed, at)
         at += size

@@ -232,8 +232,8 @@ class Cutover:
                         break
                     continue
                 rounded += bool(each.rounded)
-                commands = (b"SELECT", each.db if pair is None else pair[1]), correction
-                corrections.add(each.key, b"".join(map(pack_command, commands)), 2)
+                select = pack_command((b"SELECT", each.db if pair is None else pair[1]))
+                corrections.add(each.key, select + pack_command(correction), 2)
         corrections.flush()
         deployment.close()  # its connections have other databases selected
         if differences:

@@ -6,7 +6,7 @@ import respkv.commands
 import respkv.json.commands  # noqa: F401 - both fill the command table
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
-from respkv.errors import BadDataFormat, CommandError
+from respkv.errors import CommandError
 from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
 from respkv.keyspace.rdb.values import MODULE, Neutral
@@ -151,19 +151,16 @@ class Translator:
     def _restore(self, argv: Argv) -> Argv:
         """Return RESTORE with a payload that every release reads, or DEL if the value is lost."""
         payload = argv[3]
-        kind, version = unsupported_kind(payload), version_of(payload)
-        if not kind and (payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9)):
-            try:
-                name, content = load_value(payload, body_bytes(payload), version)
-                if name == JSON_TYPE and self._has_redis_json:  # which has parsed the text again
-                    content = as_redis_stores(content)
-                argv[3] = portable_payload((name, content))
-            except BadDataFormat:
-                kind = f"keys of type {payload[0]} of RDB version {version}"
-        if not kind:
-            return argv
-        self._unsupported.add(kind, argv[1])
-        return [b"DEL", argv[1]]
+        if kind := unsupported_kind(payload):
+            self._unsupported.add(kind, argv[1])
+            return [b"DEL", argv[1]]
+        version = version_of(payload)
+        if payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9):
+            name, content = load_value(payload, body_bytes(payload), version)
+            if name == JSON_TYPE and self._has_redis_json:  # which has parsed the text again
+                content = as_redis_stores(content)
+            argv[3] = portable_payload((name, content))
+        return argv
 
 
 def portable_payload(value: Neutral) -> bytes:
