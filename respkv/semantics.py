@@ -51,3 +51,8 @@ USER_QUOTA_SEMANTICS: Final = 6  # the records of RESPKV.ONCE have limits for ea
 CHECKPOINT_SEMANTICS: Final = 6
 
 LEADER_LISTS_SEMANTICS: Final = 7  # KEYS and DBSIZE cover the partitions that a node leads
+# RESTORE tries payloads of any RDB version, and reads hash templates and short back-lengths.
+PAYLOAD_SEMANTICS: Final = 7
+# JSON.MERGE keeps the nulls that RedisJSON keeps, an import computes with 64 bits as RedisJSON does,
+# and RESPKV.IMPORT CORRECT exists.
+JSON_REPLAY_SEMANTICS: Final = 7

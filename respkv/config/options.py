@@ -565,8 +565,8 @@ _OPTIONS: Final = (
         "no",
         parsers.yes_no,
         True,
-        "let followers serve the reads of new connections locally, as after READONLY; the results may "
-        "be stale",
+        "in replicated mode, let followers serve the reads of new connections locally, as after "
+        "READONLY; the results may be stale",
     ),
     Option(
         "report-cluster",

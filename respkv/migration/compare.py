@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from respkv.backup.progress import progress_bar
@@ -10,10 +10,11 @@ from respkv.commands.hyperloglog.encoding import registers_of
 from respkv.commands.hyperloglog.sparse import HEADER_BYTES
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
-from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyReader
+from respkv.migration.target.json_numbers import differ_by_rounding
 from respkv.migration.unsupported import refused_kind, unsupported_kind
 from respkv.remote.indexes import is_same_index
 
@@ -30,17 +31,25 @@ INDEX: Final = "index"
 
 @dataclass
 class Difference:
-    """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line."""
+    """A key that differs, in `db` of the first server. For LIBRARY, `key` is the first line.
+
+    `rounded` has the texts of both sides, if they are documents that differ only by rounding.
+    `parts` names what differs of an index whose definitions are the same.
+    """
 
     kind: str
     db: int
     key: bytes
     deadlines_ms: tuple[int, int] = (0, 0)
+    rounded: tuple[bytes, bytes] | None = None
+    parts: list[str] = field(default_factory=list)
 
     def describe(self, first: str, second: str) -> str:
         """Return a line that names the two servers as given."""
         if self.kind == LIBRARY:
             return f"the function library {shown(self.key)} differs, or is missing on one side"
+        if self.parts:
+            return f"the search index {shown(self.key)} differs in: {', '.join(self.parts)}"
         if self.kind == INDEX:
             return f"the search index {shown(self.key)} differs, or is missing on one side"
         one, other = [deadline_ms or "none" for deadline_ms in self.deadlines_ms]
@@ -48,7 +57,7 @@ class Difference:
             ONLY_IN_FIRST: f"is missing in {second}",
             ONLY_IN_SECOND: f"is missing in {first}",
             TYPE: "has different types",
-            VALUE: "has different values",
+            VALUE: "has differently rounded floats" if self.rounded else "has different values",
             DEADLINE: f"has the deadline {one} in {first}, and {other} in {second}",
         }
         return f"key {shown(self.key)} of database {self.db} {problems[self.kind]}"
@@ -64,7 +73,10 @@ class Comparison:
         self.keys = 0  # of the first server, that were compared
         self.has_compared_functions = False
         self.skipped = 0  # keys of unsupported types, that only the first server has
+        self.skipped_indexes = 0  # that the second server lacks, or lacks a part of
+        self.is_partial = False  # indexes were not compared
         self.warnings: list[str] = []
+        self.unrevealed: list[str] = []  # warnings about parts of indexes that were not compared
         self._readers = first, second
         self._skips_unsupported = skips_unsupported
         is_exact = first.has_absolute_deadlines and second.has_absolute_deadlines
@@ -100,14 +112,25 @@ class Comparison:
         ours, theirs = [reader.indexes() for reader in self._readers]
         if ours is None or theirs is None:
             self.warnings.append("indexes were not compared: a server refuses FT._LIST or FT.INFO")
+            self.is_partial = True
             return
+        first, second = self._readers
+        our_parts, their_parts = first.index_parts(ours), second.index_parts(theirs)
+        self.unrevealed += our_parts.warnings(first.server) + their_parts.warnings(second.server)
         for name in sorted({*ours, *theirs}):
+            difference = Difference(INDEX, 0, name)
             if is_same_index(ours.get(name, []), theirs.get(name, [])):
-                continue
+                one, other = our_parts.by_index.get(name, {}), their_parts.by_index.get(name, {})
+                difference.parts = sorted(
+                    [at for at in one | other if one.get(at) != other.get(at)]
+                )
+                if not difference.parts:
+                    continue
             if self._skips_unsupported and name in ours:
-                self.warnings.append(f"the search index {shown(name)} is missing or differs")
+                self.warnings.append(difference.describe(first.server.name, second.server.name))
+                self.skipped_indexes += 1
             else:
-                yield Difference(INDEX, 0, name)
+                yield difference
 
     def _compare(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
         if not keys:
@@ -117,7 +140,21 @@ class Comparison:
         for key in keys:
             one, other = firsts.get(key), seconds.get(key)
             if one != other and (kind := self._kind_of_difference(key, one, other, now_ms)):
-                yield Difference(kind, db, key, (one[1] if one else 0, other[1] if other else 0))
+                deadlines_ms = one[1] if one else 0, other[1] if other else 0
+                rounded = self._rounded(key, one, other) if kind == VALUE else None
+                yield Difference(kind, db, key, deadlines_ms, rounded)
+                # Correcting the floats must not hide a second difference.
+                if rounded and abs(deadlines_ms[0] - deadlines_ms[1]) > self._tolerance_ms:
+                    yield Difference(DEADLINE, db, key, deadlines_ms)
+
+    def _rounded(
+        self, key: bytes, one: Dumped | None, other: Dumped | None
+    ) -> tuple[bytes, bytes] | None:
+        if not (one and other and one[0][0] == MODULE) or unsupported_kind(one[0]):
+            return None
+        first = self._readers[0].value_of(key, one[0])[1]
+        second = self._readers[1].value_of(key, other[0])[1]
+        return (first, second) if differ_by_rounding(first, second) else None
 
     def _is_unsupported(self, key: bytes, payload: bytes) -> bool:
         reader = self._readers[0]

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from respkv.backup.progress import progress_bar
-from respkv.migration.errors import BadFile, ImportEnded, MigrationError
+from respkv.migration.errors import BadFile, ImportEnded, MigrationError, shown
 from respkv.migration.files.aof import files_at, read_commands
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.inventory import Inventory
@@ -28,7 +28,7 @@ INCOMPLETE: Final = (
     "The import is incomplete: run the same command again, or empty the target with FLUSHALL."
 )
 UNREAD_INDEXES: Final = (
-    "the search indexes in the snapshot are not imported: create them again with FT.CREATE, or "
+    "the search indexes in the snapshot are not imported{}: create them again with FT.CREATE, or "
     "import from the running server"
 )
 
@@ -42,7 +42,9 @@ class _File:
         self.time_ms = status.st_mtime_ns // 1_000_000
         self.libraries: list[bytes] = []
         self.indexes: Definitions = {}
+        self.foreign_indexes: list[bytes] = []
         self.has_unread_indexes = False
+        self.is_from_valkey = False
         self._file = file
         self._name = str(path)
         first = file.read(1)
@@ -53,8 +55,9 @@ class _File:
         if self._has_snapshot:
             rdb = RdbFile(self._file, self._name, unsupported)
             yield from rdb.records(progressed)
-            self.libraries = rdb.libraries
+            self.libraries, self.is_from_valkey = rdb.libraries, rdb.is_from_valkey
             self.indexes, self.has_unread_indexes = rdb.indexes, rdb.has_unread_indexes
+            self.foreign_indexes = list(rdb.foreign_indexes)
             self.commands_at = rdb.end if rdb.has_tail else self.size
 
     def commands(self, progressed: Progress) -> Iterator[Argv]:
@@ -100,16 +103,18 @@ def _opened(path: Path, resources: ExitStack) -> _File:
 
 def _inspect(files: list[_File], deployment: Deployment, request: Request) -> Inventory:
     inventory = Inventory(request, time_ms_of(deployment.router.call(b"TIME")))
+    doubts = Unsupported()  # reported after the replay, which finds more of them
     with progress_bar("checking", sum([file.size for file in files]), "B") as bar:
         for file in files:
             inventory.add(file.records(inventory.unsupported, bar.update))
             inventory.libraries += len(file.libraries)
             inventory.add_indexes(file.indexes, deployment)
-            translator = Translator(deployment, request, inventory.unsupported)
+            translator = _translator(files, deployment, request, inventory.unsupported, doubts)
             for argv in file.commands(bar.update):
                 inventory.commands += bool(translator.translate(argv, file.time_ms))
-    if any([file.has_unread_indexes for file in files]):
-        inventory.warnings.append(UNREAD_INDEXES)
+    names = ", ".join(sorted({shown(name) for file in files for name in file.foreign_indexes}))
+    if names or any([file.has_unread_indexes for file in files]):
+        inventory.warnings.append(UNREAD_INDEXES.format(names and f" ({names})"))
     if inventory.commands:  # they may extend a deadline, so every key is written
         inventory.expired = inventory.expired_ms = 0
     return inventory
@@ -117,16 +122,31 @@ def _inspect(files: list[_File], deployment: Deployment, request: Request) -> In
 
 def _write(files: list[_File], batches: Batches, inventory: Inventory, replaces: bool) -> None:
     skipped = Unsupported()  # reported already
+    doubts = Unsupported()
     with progress_bar("importing", sum([file.size for file in files]), "B") as bar:
         for file in files:
             write_keys(batches, file.records(skipped, bar.update), inventory.expired_ms, replaces)
             write_libraries(batches, file.libraries)
             if file.indexes:
                 write_indexes(batches, inventory.indexes)
-            translator = Translator(batches.deployment, batches.request, skipped)
+            translator = _translator(files, batches.deployment, batches.request, skipped, doubts)
             for argv in file.commands(bar.update):
                 writes = translator.translate(argv, file.time_ms)
                 write_command(batches, translator, writes, NO_OFFSET)
+    if doubts.counts:
+        inventory.warnings.append(doubts.warning())
+
+
+def _translator(
+    files: list[_File],
+    deployment: Deployment,
+    request: Request,
+    unsupported: Unsupported,
+    doubts: Unsupported,
+) -> Translator:
+    """Only a snapshot names the server, so commands without one count as those of Redis."""
+    has_redis_json = not any([file.is_from_valkey for file in files])
+    return Translator(deployment, request, unsupported, doubts, has_redis_json)
 
 
 def import_by_scan(
@@ -150,6 +170,9 @@ def import_by_scan(
         if codes is None:
             inventory.unsupported.add("functions, because the source refuses FUNCTION DUMP")
         inventory.add_indexes(reader.indexes(), deployment)
+        parts = reader.index_parts(inventory.indexes)
+        inventory.add_index_parts(parts.by_index)
+        inventory.warnings += parts.warnings(server)
         if is_dry_run:
             for records in _scanned(reader, counts, inventory.unsupported):
                 inventory.add(records)

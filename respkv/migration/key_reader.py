@@ -12,10 +12,12 @@ from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import load_value, payload_of
 from respkv.migration.errors import MigrationError, shown
+from respkv.migration.index_parts import IndexParts, read_index_parts
 from respkv.migration.server import Server, time_ms_of
 from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
 from respkv.remote.client import Refused, RespClient
 from respkv.remote.indexes import Definitions
+from respkv.remote.refusals import is_transient
 from respkv.remote.slot_map import Address
 
 SCAN_KEYS: Final = 500
@@ -141,13 +143,19 @@ class KeyReader:
                 try:
                     payload: Any = self._client(shard.address).call("FUNCTION", "DUMP")
                     codes += load_libraries(payload)
-                except (Refused, CommandError):
+                except (Refused, CommandError) as error:
+                    if is_transient(error):
+                        raise
                     return None
         return list(dict.fromkeys(codes))
 
     def indexes(self) -> Definitions | None:
         """Return the search indexes, which all masters share; None if they are not revealed."""
         return self.server.indexes(self._shards[0].address)
+
+    def index_parts(self, indexes: Definitions) -> IndexParts:
+        """Return the parts of these indexes that their definitions omit."""
+        return read_index_parts(self.server, self._shards[0].address, indexes)
 
     def value_of(self, key: bytes, payload: bytes) -> Neutral:
         """Decode a payload of this server."""
@@ -156,7 +164,8 @@ class KeyReader:
         except CommandError:
             raise MigrationError(
                 f"the key {shown(key)} of {self.server.name} has type {payload[0]} of RDB version "
-                f"{version_of(payload)}, which this release cannot read: upgrade respkv"
+                f"{version_of(payload)}, in a form that this release cannot read: copy that "
+                "key with the commands of its type, and delete it at the source"
             ) from None
 
     def _by_master(self, keys: list[bytes]) -> dict[Address, list[bytes]]:

@@ -1,13 +1,19 @@
 """Data that respkv has no type for: how to name it, step over it in a file, and report it."""
 
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
 from string import ascii_lowercase, ascii_uppercase, digits
+from struct import unpack
 from typing import Final
 
 from respkv.errors import BadDataFormat, CommandError
+from respkv.keyspace.rdb.file_format import KEY_METADATA
+from respkv.keyspace.rdb.payload import FOOTER_BYTES, version_of
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
-from respkv.keyspace.type_table.table import RDB_TYPES, value_kind
+from respkv.keyspace.rdb.versions import is_known, is_valkey
+from respkv.keyspace.type_table.table import is_readable, load_value, value_kind
 from respkv.keyspace.types.document import Document, canonical
 from respkv.migration.errors import shown
 
@@ -16,8 +22,14 @@ KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
 JSON_TYPE: Final = Document.type_name
 OTHER_JSON_ENCODING: Final = "JSON documents in another encoding than version 3"
 # The types under which the search modules of Redis and Valkey store their state in a file
-SEARCH_STATES: Final = ("ft_index0", "scdtype00", "Vk-Search", "SchMgr-VS")
+REDIS_INDEXES: Final = "ft_index0"
+REDIS_DICTIONARIES: Final = "scdtype00"
+VALKEY_INDEXES: Final = ("Vk-Search", "SchMgr-VS")
 
+_PAYLOAD_KINDS: Final = {
+    ARRAY: "keys of the type array",
+    KEY_METADATA: "keys to which modules have attached metadata",
+}
 _NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
 # What precedes each item that a module has stored
 _END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
@@ -26,7 +38,7 @@ _ARRAY_STRINGS: Final = (0, 3)
 
 
 class Unsupported:
-    """Counts what cannot be imported, by kind, with the first key of each."""
+    """Counts what cannot be imported, or not with certainty, by kind, with the first key of each."""
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
@@ -46,6 +58,13 @@ class Unsupported:
             for kind, key in self._examples.items()
         )
 
+    def warning(self) -> str:
+        """Return the message for commands that were applied, but whose effect is in doubt."""
+        return (
+            f"these commands may have acted differently at the source: {self.describe()}. An "
+            "import of a new snapshot avoids replaying them"
+        )
+
     def refusal(self) -> str:
         """Return the message for an import that may not skip these."""
         remedy = "to import the rest, add --skip-unsupported"
@@ -59,11 +78,21 @@ class Unsupported:
 
 def unsupported_kind(payload: bytes) -> str | None:
     """Return the kind of a DUMP payload's value if respkv lacks it, and otherwise None."""
-    if payload[0] not in (MODULE, ARRAY):
-        return None
-    reader = Reader(payload)
-    kind = value_kind(reader, reader.byte())
-    return None if kind in RDB_TYPES else skip_value(reader, kind)
+    version, kind = version_of(payload), payload[0]
+    if kind == MODULE:
+        reader = Reader(payload)
+        kind = value_kind(reader, reader.byte())
+        if kind == MODULE:
+            return _module_kind(read_module_name(reader))
+    if is_readable(kind, version):
+        if is_known(version):
+            return None
+        with suppress(BadDataFormat):  # a later version may have changed the type's encoding
+            load_value(payload, len(payload) - FOOTER_BYTES, version)
+            return None
+    if kind in _PAYLOAD_KINDS and not is_valkey(version):
+        return _PAYLOAD_KINDS[kind]
+    return f"keys of type {payload[0]} of RDB version {version}"
 
 
 def refused_kind(value: Neutral) -> str | None:
@@ -81,7 +110,7 @@ def skip_value(reader: Reader, kind: int) -> str:
     if kind == MODULE:
         name = read_module_name(reader)
         skip_module_items(reader)
-        return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
+        return _module_kind(name)
     count = reader.count()
     if reader.length():  # whether the position for ARINSERT follows
         reader.length()
@@ -94,7 +123,11 @@ def skip_value(reader: Reader, kind: int) -> str:
             reader.string()
         else:
             raise BadDataFormat
-    return "keys of the type array"
+    return _PAYLOAD_KINDS[ARRAY]
+
+
+def _module_kind(name: str) -> str:
+    return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
 
 
 def read_module_name(reader: Reader) -> str:
@@ -103,17 +136,22 @@ def read_module_name(reader: Reader) -> str:
     return "".join([_NAME_CHARACTERS[number >> shift & 63] for shift in range(58, 9, -6)])
 
 
-def skip_module_items(reader: Reader) -> bool:
-    """Step over the items that a module has stored; return whether any is a string."""
-    has_strings = False
+def module_items(reader: Reader) -> Iterator[int | float | bytes]:
+    """Yield the items that a module has stored."""
     while (tag := reader.length()) != _END:
         if tag in (_SIGNED, _UNSIGNED):
-            reader.length()
-        elif tag in (_FLOAT, _DOUBLE):
-            reader.take(4 if tag == _FLOAT else 8)
+            yield reader.length()
+        elif tag == _FLOAT:
+            yield unpack("<f", reader.take(4))[0]
+        elif tag == _DOUBLE:
+            yield reader.double()
         elif tag == _STRING:
-            reader.string()
-            has_strings = True
+            yield reader.string()
         else:
             raise BadDataFormat
-    return has_strings
+
+
+def skip_module_items(reader: Reader) -> None:
+    """Step over the items that a module has stored."""
+    for _ in module_items(reader):
+        pass

@@ -194,6 +194,11 @@ class Node:
         """Whether the keyspace is sharded by slots. False in standalone and replicated mode."""
         return bool(self.config["cluster-enabled"])
 
+    @property
+    def reads_followers_by_default(self) -> bool:
+        """Whether a connection may read stale data without READONLY."""
+        return bool(self.config["replica-reads"]) and not self.in_cluster_mode
+
     def replicas(self) -> list[Replica]:
         """Return the local data replicas."""
         return self.mode.replicas()
@@ -260,7 +265,7 @@ class Node:
         if self.protected_mode_refuses(is_local):
             self.stats.connections_rejected += 1
             return PROTECTED_MODE_ERROR
-        client.reads_followers = self.config["replica-reads"]
+        client.reads_followers = self.reads_followers_by_default
         self.clients[client.id] = client
         self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""

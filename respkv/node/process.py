@@ -465,7 +465,7 @@ class Process:
             self.node.progress.done()
         gc.collect()
         gc.freeze()
-        if not is_compiled:
+        if not is_compiled and os.environ.get("RESPKV_COMPILED") != "no":
             logger.info(
                 "this build of respkv is not compiled: reinstall it with a C compiler and the "
                 "Python headers to make it about twice as fast"

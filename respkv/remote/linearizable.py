@@ -20,8 +20,7 @@ def is_harmless(refusal: Exception) -> bool:
 
     A standalone server has no followers. A user who lacks the permission is restricted, and before
     each request of such a user, a node confirms its ACL with a linearizable read. In replicated
-    mode, that brings the only replica up to date. In cluster mode it shows that the node is not cut
-    off, but covers only one partition.
+    mode, that brings the only replica up to date. Cluster mode ignores `replica-reads`.
     """
     return (
         is_cluster_disabled(refusal) or is_unknown_command(refusal) or code_of(refusal) == "NOPERM"

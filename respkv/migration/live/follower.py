@@ -10,6 +10,7 @@ from respkv.backup.scratch import scratch_directory
 from respkv.migration.command_stream import CommandStream
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.files.rdb import RdbFile
+from respkv.migration.index_parts import read_index_parts
 from respkv.migration.inventory import Inventory
 from respkv.migration.live.link import Link
 from respkv.migration.server import Server, Shard
@@ -33,6 +34,7 @@ from respkv.remote.client import Refused
 RETRY_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open
 ROUND_SECONDS: Final = 0.02  # between rounds without a backlog: each costs every partition an entry
+_VALKEY_JSON: Final = b"module:name=json,"  # in INFO; RedisJSON has the name ReJSON
 
 PHASES: Final = ("connecting", "receiving", "checking", "loading", "following")
 CONNECTING, RECEIVING, CHECKING, LOADING, FOLLOWING = PHASES
@@ -61,6 +63,7 @@ class Follower:
         self._request = request
         self._report = report
         self._batches = Batches(deployment, shard.slots, request)
+        self._doubts = Unsupported()
         self._stopped = threading.Event()
         self._link: Link | None = None
         self._oldest_ms = 0  # the arrival of the first command that is not committed; 0: none
@@ -196,6 +199,10 @@ class Follower:
         inventory.libraries = len(rdb.libraries)
         # These are newer than the snapshot. The stream repeats the changes between, to the same end.
         inventory.add_indexes(self._server.indexes(self._shard.address), self._deployment)
+        parts = read_index_parts(self._server, self._shard.address, inventory.indexes)
+        inventory.add_index_parts(parts.by_index, rdb.foreign_indexes)
+        if rdb.has_unread_indexes:  # otherwise the snapshot and the stream reveal all parts
+            inventory.warnings += parts.warnings(self._server)
         message = f"the snapshot of {self._name} holds:\n{inventory.describe()}"
         message += "".join([f"\nWarning: {each}." for each in inventory.warnings])
         self._event("snapshot", message, **inventory.fields())
@@ -220,7 +227,10 @@ class Follower:
 
     def _apply_stream(self, link: Link) -> None:
         batches, stream, unsupported = self._batches, CommandStream(link.offset), Unsupported()
-        translator = Translator(self._deployment, self._request, unsupported)
+        modules = self._server.call(self._shard.address, "INFO", "modules")
+        translator = Translator(
+            self._deployment, self._request, unsupported, self._doubts, _VALKEY_JSON not in modules
+        )
         translator.db = batches.stream_db
         self._begin(FOLLOWING)
         self.commands = 0
@@ -254,13 +264,15 @@ class Follower:
         except ValueError as error:
             raise MigrationError(f"the stream of {self._name} is malformed {error}") from None
         for argv, end in commands:
-            kinds = len(unsupported.counts)
+            kinds, doubted_kinds = len(unsupported.counts), len(self._doubts.counts)
             writes = translator.translate(argv, time_ms)
             if len(unsupported.counts) > kinds:
                 if not self._request.skips_unsupported:
                     raise MigrationError(unsupported.refusal())
                 self._event("skipped", f"skipping {unsupported.describe()}")
             write_command(self._batches, translator, writes, end)
+            if len(self._doubts.counts) > doubted_kinds:
+                self._event("warning", f"warning: {self._doubts.warning()}")
             self.commands += bool(writes)
 
 

@@ -281,9 +281,9 @@ def readonly(session: Connection, argv: Argv) -> Reply:
 )
 def readwrite(session: Connection, argv: Argv) -> Reply:
     """Restore linearizable reads for this connection."""
+    session.reads_followers = False  # also in a standalone server, which may grow
     if session.node.cluster is None:
         raise ClusterDisabled()
-    session.reads_followers = False
     return OK
 
 

@@ -638,7 +638,7 @@ class Connection(Dispatcher):
         self.node.pubsub.forget(self)
         self.node.monitors.forget(self)
         self.no_evict = self.no_touch = False
-        self.reads_followers = self.node.config["replica-reads"]
+        self.reads_followers = self.node.reads_followers_by_default
         self.mute_next = 0
         self.resp = 2
         self.db = 0

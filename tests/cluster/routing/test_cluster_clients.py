@@ -232,3 +232,9 @@ def test_redis_benchmark_finishes_without_errors(local_cluster: LocalCluster) ->
     )  # fmt: skip
     assert text.count("requests per second") == 4, text
     assert "rror" not in text
+
+
+def test_replica_reads_is_ignored_in_cluster_mode() -> None:
+    with SimulatedCluster("--replica-reads", "yes") as cluster:
+        key = cluster.key_led_by(cluster.nodes[0])
+        assert str(cluster.nodes[1].call("GET", key)).startswith("MOVED")
