@@ -145,9 +145,10 @@ class Process:
     def _install_wal(self, wal: Wal) -> None:
         always = self._config["appendfsync"] == "always"
         self._wal = self._runtime.wal = wal
-        self._log_writer = self._runtime.log_writer = LogWriter(
+        self._log_writer: LogWriter = LogWriter(
             wal, self._runtime, always, self._disk_space.update_refusal
         )
+        self._runtime.log_writer = self._log_writer
 
     def _install_replica(self, replica: Replica) -> None:
         manager = SnapshotManager(replica, NodeCheckpointHooks(self.node))

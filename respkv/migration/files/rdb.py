@@ -143,7 +143,8 @@ class RdbFile:
             if value is not None:
                 size = reader.at - start
                 if kind in SHARED_TEMPLATE_TYPES:
-                    size += sum(map(len, value[1][::2]))
+                    names: Any = value[1][::2]
+                    size += sum(map(len, names))
                 yield self._db, key, value, self._deadline_ms, size
             self._deadline_ms = 0
         progressed(reader.at)
