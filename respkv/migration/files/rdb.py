@@ -3,7 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Iterator
-from typing import IO, Final, TypeAlias
+from typing import IO, Any, Final, TypeAlias
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb import file_format as opcodes
