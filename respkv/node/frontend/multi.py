@@ -21,7 +21,7 @@ from respkv.commands.table import (
     lookup,
     resolve_logged,
 )
-from respkv.errors import CommandError, CrossSlot
+from respkv.errors import CommandError, CrossSlot, Discarded
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
@@ -193,7 +193,8 @@ class Multi:
             return
         if self.is_broken:
             self.end(session)
-            router.answer(session, CommandError(ABORTED))
+            busy = self._node.script_control.busy_error() if router.is_idle(session) else None
+            router.answer(session, CommandError(ABORTED) if busy is None else Discarded(busy.text))
             return
         transaction.watches = self.watches
         if self.needs_recheck and session.permissions is not None:

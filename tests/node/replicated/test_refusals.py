@@ -24,6 +24,18 @@ def test_exec_behind_a_long_script_is_aborted(queued, is_at_leader, is_early) ->
         assert client("EXEC") == "ERR EXEC without MULTI"
 
 
+def test_exec_names_the_long_script_that_refused_a_queued_command() -> None:
+    with SimulatedReplicatedCluster("--busy-reply-threshold", "300") as group:
+        leader = group.leader()
+        client = InlineClient(leader)
+        client("MULTI")
+        leader.raw_client().send("EVAL", "while true do end", "0")
+        group.advance(0.6)
+        assert client("INCR count").startswith("BUSY")
+        assert client("EXEC").startswith(ABORTED + "BUSY")
+        assert leader.call("SCRIPT", "KILL") == b"OK"
+
+
 def test_exec_at_maxmemory_is_aborted(group: SimulatedReplicatedCluster) -> None:
     client = InlineClient(group.leader())
     client.pipeline("SET key 1", "MULTI", "INCR count")
