@@ -368,12 +368,17 @@ class LeadersChanged(CommandError):
 
 
 class SlotsMoved(CommandError):
-    """This node has just lost slots, which the client may have missed at their new master."""
+    """This node has just lost slots, which the client may have missed at their new master.
 
-    default_text = (
-        b"CLUSTERDOWN Slots have just moved to another master: reload CLUSTER SLOTS and retry on "
-        b"every master"
-    )
+    For KEYS, the code makes clients reload the slot map, which may lack that master. They also pause,
+    and slots that move meanwhile would falsify the sum of DBSIZE, so that command has another code.
+    """
+
+    def __init__(self, command: bytes) -> None:
+        code = b"TRYAGAIN" if command == b"DBSIZE" else b"CLUSTERDOWN"
+        super().__init__(
+            b"%b Slots have just moved, so %b: retry on every master" % (code, NOT_RUN)
+        )
 
 
 class StaleSlotMap(CommandError):

@@ -17,10 +17,11 @@ from respkv.migration.server import Server, time_ms_of
 from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
 from respkv.remote.client import Refused, RespClient
 from respkv.remote.indexes import Definitions
-from respkv.remote.refusals import is_transient
+from respkv.remote.refusals import is_brief, is_transient
 from respkv.remote.slot_map import Address
 
 SCAN_KEYS: Final = 500
+DBSIZE_RETRIES: Final = 2
 
 Dumped: TypeAlias = tuple[bytes, int]  # a DUMP payload, and the deadline in Unix ms or 0
 
@@ -66,7 +67,7 @@ class KeyReader:
         counts: Counter[int] = Counter()
         for shard in self._shards:
             # Unlike INFO, DBSIZE waits for a follower to catch up, and for a partition's new leader.
-            (size,) = self._run(shard.address, [(b"DBSIZE",)])
+            size = self._size(shard.address)
             listed = {
                 int(name[2:]): int(parse_info_value(value)["keys"])
                 for name, value in self.server.info(shard.address, "keyspace").items()
@@ -74,6 +75,17 @@ class KeyReader:
             }
             counts.update(listed | {self._db: size})
         return {db: keys for db, keys in counts.items() if keys}
+
+    def _size(self, address: Address) -> int:
+        """Run DBSIZE. After a failover, a master refuses it once for each change of its slots."""
+        with self.server.explaining():
+            for _ in range(DBSIZE_RETRIES):
+                try:
+                    return int(self._client(address).call("DBSIZE"))
+                except Refused as refusal:
+                    if not is_brief(refusal):
+                        raise
+            return int(self._client(address).call("DBSIZE"))
 
     def select(self, db: int) -> None:
         """Select the database for the calls below. One that the server lacks is empty."""

@@ -18,6 +18,13 @@ BUGS = [
         simulation="tests listings",
     ),
     PlantedBug(
+        "KEYS omits the slots that their new master has just omitted",
+        "node/routing/fan_out.py",
+        [("            self._wanted += self._lost\n", "")],
+        test="tests/cluster/routing/test_fan_out.py::"
+        "test_keys_misses_nothing_if_a_client_repeats_it_only_where_it_failed",
+    ),
+    PlantedBug(
         "read round confirmed by a follower of another leader",
         "consensus/pair_rounds.py",
         [("raft.term == term and raft.role == FOLLOWER and raft.leader_id == sender", "True")],

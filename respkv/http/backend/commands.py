@@ -135,7 +135,7 @@ def _combined(words: Argv, replies: list[Any]) -> Any:
     if name[0] == b"DBSIZE":
         return sum(replies)
     if name[0] == b"KEYS":
-        return [key for reply in replies for key in reply]
+        return list(dict.fromkeys([key for reply in replies for key in reply]))
     if name == [b"SCRIPT", b"EXISTS"]:
         return [min(flags) for flags in zip(*replies, strict=True)]
     return replies[0]

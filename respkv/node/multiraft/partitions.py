@@ -100,6 +100,7 @@ class Partitions:
             self.send,
             self._handle_change_request,
             self.grow,
+            self._has_omitted,
             node.runtime,
             starts,
         )
@@ -306,6 +307,9 @@ class Partitions:
             if raft.leader_id in heard and 2 * len(heard & set(raft.voters)) > len(raft.voters):
                 return True
         return False
+
+    def _has_omitted(self, command: bytes, partition: int) -> bool:
+        return self.router is not None and self.router.shares.has_just_omitted(command, partition)
 
     def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
         """Handle a peer's request to change the function libraries, the settings or the ACL."""

@@ -8,9 +8,10 @@ from respkv.clock import Rng
 from respkv.cluster.view import ClusterView
 from respkv.commands.common.scan_options import parse_cursor
 from respkv.commands.table import WRITE, Command
-from respkv.errors import CommandError, LeadersChanged, TryAgain
+from respkv.errors import CommandError, LeadersChanged, SlotsMoved, TryAgain
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.routing.keys_fan_out import all_keys
-from respkv.node.routing.leader_rpc import LeaderRpc
+from respkv.node.routing.leader_rpc import HAS_OMITTED, OMITTED, LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator
 from respkv.node.routing.scan import KeyShares
 from respkv.replica.client import Client
@@ -96,6 +97,8 @@ class FanOut:
         self._replies: dict[int, Reply] = {}
         self.parts: dict[int, PartitionCall] = {}
         self._wanted: list[int] = []
+        self._lost: list[int] = []  # the partitions that a listing may have missed elsewhere
+        self._has_missed_loss = False
 
     def start(self, wanted: list[int], libraries: LibraryPropagator, rng: Rng) -> None:
         """Submit the command; SCAN visits one partition at a time, selected by its cursor."""
@@ -119,6 +122,44 @@ class FanOut:
             self._wanted = (leading or followers)[:1]
         if name == b"RANDOMKEY":
             self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
+        self._submit_wanted()
+
+    def start_listing(self, wanted: list[int], has_missed_loss: bool) -> None:
+        """Submit KEYS or DBSIZE; see "Listing all keys" in cluster/DESIGN.md.
+
+        `has_missed_loss` is true at a client's first listing after this node has lost slots.
+        """
+        self._wanted, self._has_missed_loss = wanted, has_missed_loss
+        self._shares.note_listing(self._command.name, wanted)
+        if has_missed_loss or self._command.name == b"KEYS":
+            self._lost = self._shares.just_lost()
+        self._ask_leaders(self._lost)
+
+    def _ask_leaders(self, lost: list[int]) -> None:
+        """Ask the leaders of lost partitions in turn whether the client may have missed them."""
+        name = self._command.name
+        if lost:
+            answered = partial(self._handle_omitted, lost)
+            client = InternalClient(0, answered, partial(answered, LeadersChanged()))
+            self._calls.run(lost[0], [HAS_OMITTED, name], client)
+        elif name == b"KEYS" and self._has_missed_loss:
+            self._finish(SlotsMoved(name))  # the client may not know the new masters
+        else:
+            self._submit_wanted()
+
+    def _handle_omitted(self, lost: list[int], reply: Reply) -> None:
+        if not isinstance(reply, CommandError):
+            self._ask_leaders(lost[1:])
+        elif reply.text != OMITTED and self._view.live_leader(lost[0]) != self._view.own_number:
+            if not self._retry(partial(self._ask_leaders, lost)):
+                self._finish(LeadersChanged())
+        elif self._command.name == b"KEYS":
+            self._wanted += self._lost
+            self._submit_wanted()
+        else:
+            self._finish(SlotsMoved(self._command.name))
+
+    def _submit_wanted(self) -> None:
         if not self._wanted:
             self._finish(self._combine([]))
         for partition in list(self._wanted):

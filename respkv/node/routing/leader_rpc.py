@@ -26,6 +26,9 @@ from respkv.wire.request import RequestParser, parse_batch
 from respkv.wire.run import Argv, encode_command
 
 CHANGE: Final = b"CHANGE-EVERYWHERE"
+# Asks whether the leader has just answered a command without the partition: OK or OMITTED.
+HAS_OMITTED: Final = b"HAS-OMITTED"
+OMITTED: Final = b"OMITTED"
 TIMEOUT_MS: Final = 5_000  # for the leader to reply and the local replica to catch up
 SCAN_COUNT_MAX: Final = 1_000  # a page for a peer is computed without yielding
 
@@ -61,14 +64,16 @@ class LeaderRpc:
         send: Callable[[int, RpcMessage], None],
         handle_change: Callable[[Argv, bool, Client], None],
         grow: Callable[[int], None],
+        has_omitted: Callable[[bytes, int], bool],
         clock: Clock,
         starts: int,
     ) -> None:
         """`handle_change` serves the cluster-wide changes that peers request with `change`.
 
-        `grow` learns of a number of partitions.
+        `grow` learns of a number of partitions. `has_omitted` answers HAS_OMITTED.
         """
         self._grow = grow
+        self._has_omitted = has_omitted
         self._view = view
         self._replicas = replicas
         self._send = send
@@ -238,6 +243,9 @@ class LeaderRpc:
         ((argvs, raw),) = RequestParser().feed(request.payload)
         if argvs[0][0] == CHANGE:
             self._handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
+        elif argvs[0][0] == HAS_OMITTED:
+            has_omitted = self._has_omitted(argvs[0][1], partition)
+            client.reply(CommandError(OMITTED) if has_omitted else OK)
         elif argvs[0][0].upper() == b"SCAN":
             replica.begin_input()
             replica.submit_read(client, resolve_logged(argvs[0]), [_with_limited_count(argvs[0])])

@@ -22,7 +22,6 @@ from respkv.errors import (
     KeylessInTransaction,
     Moved,
     SlotNotServed,
-    SlotsMoved,
     StaleSlotMap,
 )
 from respkv.keyspace.command_stats import CommandStats
@@ -518,24 +517,13 @@ class ClusterRouter:
         reply_order.masters, reply_order.has_map = self.view.key_reporters(), True
         reply_order.losses_known = self.shares.losses
 
-    def _listing_error(
-        self, connection: Session, reply_order: ReplyOrder, command: Command, argv: Argv
-    ) -> CommandError | None:
-        """Return the error for a listing that the client's other replies might not complete."""
-        if not _needs_slot_map(command, argv):
-            return None
-        has_missed_loss = command.name != b"SCAN" and self._has_missed_loss(connection, reply_order)
-        if self._has_stale_map(connection, reply_order):
-            return StaleSlotMap()
-        return SlotsMoved() if has_missed_loss else None
-
     def _has_missed_loss(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client may have asked a new master too early; true once per loss.
 
         A host's later connections count as its retry.
         """
         losses = self.shares.losses
-        if not self.shares.has_just_lost():
+        if not self.shares.just_lost():
             self._losses_sent.clear()
             return False
         if reply_order.losses_known == losses:
@@ -594,9 +582,10 @@ class ClusterRouter:
                     self._reject(connection, SlotNotServed())
             return
         reply_order = self._reply_order(connection)
-        error = self._listing_error(connection, reply_order, command, argvs[0])
-        if error is not None:
-            self._reject(connection, error)
+        is_listing = command.name in (b"KEYS", b"DBSIZE")
+        has_missed_loss = is_listing and self._has_missed_loss(connection, reply_order)
+        if _needs_slot_map(command, argvs[0]) and self._has_stale_map(connection, reply_order):
+            self._reject(connection, StaleSlotMap())
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
             return
@@ -612,7 +601,10 @@ class ClusterRouter:
             partial(self._retry_fan_out, self._runtime.monotonic_ms()),
             lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
-        fan_out.start(wanted, self._libraries, self._runtime.rng)
+        if is_listing:
+            fan_out.start_listing(wanted, has_missed_loss)
+        else:
+            fan_out.start(wanted, self._libraries, self._runtime.rng)
 
     def _end_fan_out(
         self,

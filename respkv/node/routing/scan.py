@@ -11,9 +11,10 @@ from zlib import crc32
 from respkv.clock import Clock
 from respkv.cluster.view import ClusterView
 from respkv.commands.common.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
+from respkv.consensus.raft import CANDIDATE
 from respkv.keyspace.slots import SLOTS, Layout
 from respkv.replica.replica import Replica
-from respkv.semantics import LEADER_RPC_SEMANTICS, SPLIT_SEMANTICS
+from respkv.semantics import LEADER_LISTS_SEMANTICS, LEADER_RPC_SEMANTICS, SPLIT_SEMANTICS
 from respkv.steps import Steps
 from respkv.wire.reply import Reply, SteppedReply
 
@@ -68,6 +69,7 @@ class KeyShares:
         self._by_id: dict[int, int] = {}
         self._recent: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
         self._lost_ms: dict[int, int] = {}  # the time of each loss, by the share that was lost
+        self._omitted_ms: dict[bytes, dict[int, int]] = {}  # by command, then like `_lost_ms`
         self._named = self._named_now()  # as of the last `note_losses`
         self._known_partitions = view.partitions  # likewise
 
@@ -111,7 +113,11 @@ class KeyShares:
 
     def note_losses(self) -> None:
         """Record the partitions that have another master now; call it when a leader changes."""
-        named, layout = self._named_now(), self._view.layout
+        # The voters of a leadership transfer name its target before it has won.
+        candidates = [
+            number for number, each in self._replicas.items() if each.raft.role == CANDIDATE
+        ]
+        named, layout = self._named_now() + candidates, self._view.layout
         children = range(self._known_partitions, layout.count)
         had = {*self._named}
         for child in children:
@@ -124,11 +130,31 @@ class KeyShares:
                 self.losses += 1
         self._named, self._known_partitions = named, layout.count
 
-    def has_just_lost(self) -> bool:
-        """Return whether a client may still be asking the masters that it knew before a loss."""
+    def just_lost(self) -> list[int]:
+        """Return the partitions that may have left this node while a client was listing keys."""
+        if self._view.semantics < LEADER_LISTS_SEMANTICS:
+            return []
+        lost, layout = 0, self._view.layout
+        for share in self._within_listing(self._lost_ms):
+            lost |= share
+        lost &= ~_share_of(self._named_now(), layout)
+        return [each for each in range(layout.count) if lost >> layout.slots[each].start & 1]
+
+    def note_listing(self, command: bytes, partitions: list[int]) -> None:
+        """Record that KEYS or DBSIZE covers these partitions, and so omits the others."""
+        omitted_ms = self._within_listing(self._omitted_ms.get(command, {}))
+        omitted = _EVERY_SLOT & ~_share_of(partitions, self._view.layout)
+        self._omitted_ms[command] = omitted_ms | {omitted: self._clock.monotonic_ms()}
+
+    def has_just_omitted(self, command: bytes, partition: int) -> bool:
+        """Return whether a client that is still listing keys may have missed a partition here."""
+        slots = _share_of([partition], self._view.layout)
+        omitted = self._within_listing(self._omitted_ms.get(command, {}))
+        return any([share & slots for share in omitted])
+
+    def _within_listing(self, times_ms: dict[int, int]) -> dict[int, int]:
         since_ms = self._clock.monotonic_ms() - LISTING_MS
-        is_recent = any([lost_ms > since_ms for lost_ms in self._lost_ms.values()])
-        return is_recent and not self._view.has_fixed_reporters
+        return {share: at_ms for share, at_ms in times_ms.items() if at_ms > since_ms}
 
     def tick(self) -> None:
         """Forget old losses, and remember the current share once partitions have split."""

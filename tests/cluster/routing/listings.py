@@ -21,7 +21,7 @@ from tests.simulation.runs import run_seeds
 
 SHOWN = (
     *("scans checked", "scans of one slot checked", "key lists checked", "listings refused"),
-    *("listed keys", "leaders", "replicas moved"),
+    *("key lists resumed", "listed keys", "leaders", "replicas moved"),
 )
 SHAPES = ((3, 4, 1), (3, 2, 1), (5, 4, 1))
 LISTERS = 3
@@ -62,6 +62,7 @@ class Lister:
         self._connections: dict[int, _Connection] = {}
         self._awaited: _Connection | None = None
         self._requests = 0
+        self._deaths = 0
         self._ranges: list[tuple[int, int, int]] = []  # first slot, last slot and master
         self._work = self._living()
         self._world.after(1000 * MILLISECOND, self._advance)
@@ -74,6 +75,7 @@ class Lister:
 
     def node_died(self, node_id: int) -> None:
         """Reset the connection to a node that has crashed."""
+        self._deaths += 1
         if node_id in self._connections:
             self._connections[node_id].wire.reset()
 
@@ -81,7 +83,7 @@ class Lister:
         if all([client.stopped for client in self._cluster.clients]):
             return
         is_error = isinstance(reply, ReplyError)
-        step = self._work.throw(Failed()) if is_error else self._work.send(reply)
+        step = self._work.throw(Failed(str(reply))) if is_error else self._work.send(reply)
         if isinstance(step, int):
             self._world.after(step * MILLISECOND, self._advance)
         else:
@@ -171,9 +173,17 @@ class Lister:
         return cursor
 
     def _listing(self, expected: set[bytes]) -> Work:
-        found = set()
-        for master in self._masters():
-            found.update((yield master, "KEYS listed*"))
+        """Like redis-py, keep the replies when slots have moved, unless a node has crashed."""
+        found, asked, deaths = set(), set(), self._deaths
+        while masters := [master for master in self._masters() if master not in asked]:
+            try:
+                found.update((yield masters[0], "KEYS listed*"))
+                asked.add(masters[0])
+            except Failed as error:
+                if "just moved" not in str(error) or self._deaths != deaths:
+                    raise
+                self._world.count("key lists resumed")
+                yield from self._fetching_map()
             yield self._world.between(0, 60)
         self._check("key lists", expected, found)
 

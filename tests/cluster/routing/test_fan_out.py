@@ -113,7 +113,7 @@ def test_the_master_of_a_slot_lists_it_while_a_node_is_down(filled: SimulatedClu
     filled.wait_ready()
     for leader in filled.running():
         take_over(leader, key)
-        filled.advance(1)
+        filled.advance(11)
         assert_masters_list_their_slots(filled)
 
 
@@ -129,19 +129,36 @@ def test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked(
     assert {*found, *scan(second)} == set(KEYS)
 
 
+def test_keys_misses_nothing_if_a_client_repeats_it_only_where_it_failed(filled) -> None:
+    first, second, third = filled.nodes
+    key = filled.key_led_by(second)
+    found = ask(first, "KEYS", "*")
+    take_over(first, key)
+    assert {*found, *ask(second, "KEYS", "*"), *ask(third, "KEYS", "*")} == set(KEYS)
+    filled.advance(11)
+    assert_masters_list_their_slots(filled)
+
+
 @pytest.mark.parametrize("command", ["DBSIZE", "KEYS *"])
 def test_a_count_that_may_miss_moved_slots_gets_one_error(
     filled: SimulatedCluster, command
 ) -> None:
     first, second, _ = filled.nodes
+    ask(first, "DBSIZE")
     take_over(first, filled.key_led_by(second))
     with InlineClient(second) as client, InlineClient(second) as other:
         assert other("CLUSTER SLOTS")
         assert not other(command)  # it knows the new masters
-        assert client(command).startswith("CLUSTERDOWN Slots have just moved")
+        assert "Slots have just moved" in client(command)
         assert not client(command)
     with InlineClient(second) as retrying:
         assert not retrying(command)
+
+
+def test_a_count_that_begins_after_a_failover_gets_no_error(filled: SimulatedCluster) -> None:
+    take_over(filled.nodes[0], filled.key_led_by(filled.nodes[1]))
+    filled.advance(1)
+    assert sum([node.call("DBSIZE") for node in filled.nodes[::-1]]) == len(KEYS)
 
 
 @pytest.mark.slow

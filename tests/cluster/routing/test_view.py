@@ -68,8 +68,9 @@ def test_masters_come_first_where_they_are_replicas_as_well() -> None:
     ]  # fmt: skip
 
 
-def test_a_node_that_is_back_and_does_not_lead_yet_is_a_master_of_one_slot() -> None:
+def test_at_semantics_6_a_node_that_is_back_and_leads_nothing_is_a_master_of_one_slot() -> None:
     view = three_nodes(2)
+    view.semantics = 6
     view.voters[:] = [(1, 2, 3)] * 2
     view.preferred[:] = [1, 2]
     view.set_leader(0, 1, 1)
@@ -81,8 +82,9 @@ def test_a_node_that_is_back_and_does_not_lead_yet_is_a_master_of_one_slot() -> 
     assert view.shown_ranges(followers=False) == [(0, 16383, (1, 3))]
 
 
-def test_the_node_that_reports_keys_does_not_depend_on_the_leader() -> None:
+def test_at_semantics_6_the_node_that_reports_keys_does_not_depend_on_the_leader() -> None:
     view = three_nodes(1)
+    view.semantics = 6
     view.voters[:] = [(2, 3, 1)]
     view.preferred[:] = [3]
     view.set_leader(0, 1, 1)

@@ -58,7 +58,7 @@ def test_scans_return_every_key_although_partitions_split_and_move_away():
             paged.update(keys)
         assert {*scanned, *scan} == paged == KEYS
         cluster.advance(0.4)
-        assert sorted(leader.redis_cluster().scan_iter()) == sorted(KEYS)
+        assert set(leader.redis_cluster().scan_iter()) == KEYS
 
 
 def test_counts_and_the_cluster_state_do_not_change_at_a_split():
