@@ -8,7 +8,7 @@ BUGS = [
     PlantedBug(
         "SCAN omits the slots that a node leads",
         "node/routing/scan.py",
-        [("{*self._named_now(), *self._fixed()}", "self._fixed()")],
+        [("{*self._maybe_named(), *self._fixed()}", "self._fixed()")],
         simulation="tests listings",
     ),
     PlantedBug(

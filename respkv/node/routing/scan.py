@@ -11,7 +11,6 @@ from zlib import crc32
 from respkv.clock import Clock
 from respkv.cluster.view import ClusterView
 from respkv.commands.common.scan_cursor import EXTENDED, SHARE_IDS, ScanCursor, decode_cursor
-from respkv.consensus.raft import CANDIDATE
 from respkv.keyspace.slots import SLOTS, Layout
 from respkv.replica.replica import Replica
 from respkv.semantics import LEADER_LISTS_SEMANTICS, LEADER_RPC_SEMANTICS, SPLIT_SEMANTICS
@@ -70,7 +69,7 @@ class KeyShares:
         self._recent: deque[int] = deque(maxlen=OVERLAP_TICKS)  # a share for each tick
         self._lost_ms: dict[int, int] = {}  # the time of each loss, by the share that was lost
         self._omitted_ms: dict[bytes, dict[int, int]] = {}  # by command, then like `_lost_ms`
-        self._named = self._named_now()  # as of the last `note_losses`
+        self._named = self._maybe_named()  # as of the last `note_losses`
         self._known_partitions = view.partitions  # likewise
 
     def local(self) -> list[int]:
@@ -92,6 +91,18 @@ class KeyShares:
         own = self._view.own_number
         return [partition for partition, shown in enumerate(self._view.shown) if shown == own]
 
+    def _maybe_named(self) -> list[int]:
+        """Return the partitions whose master this node may be in the CLUSTER SLOTS of any node.
+
+        Voters name the target of a leadership transfer before it has won. After a restart, the
+        stored vote shows where this node may have been the leader.
+        """
+        return self._named_now() + [
+            number
+            for number, replica in self._replicas.items()
+            if replica.raft.vote == replica.raft.node_id and not replica.raft.leader_id
+        ]
+
     def _fixed(self) -> list[int]:
         view = self._view
         voters = {number: list(view.voters[number]) for number in self.local()}
@@ -105,7 +116,7 @@ class KeyShares:
         layout = self._view.layout
         if self._view.semantics < LEADER_RPC_SEMANTICS:
             return _share_of(self.reported(), layout)
-        share = _share_of(list({*self._named_now(), *self._fixed()}), layout)
+        share = _share_of(list({*self._maybe_named(), *self._fixed()}), layout)
         if self._view.semantics >= SPLIT_SEMANTICS:  # the replica may have left this node
             for lost in self._lost_ms:
                 share |= lost
@@ -113,11 +124,7 @@ class KeyShares:
 
     def note_losses(self) -> None:
         """Record the partitions that have another master now; call it when a leader changes."""
-        # The voters of a leadership transfer name its target before it has won.
-        candidates = [
-            number for number, each in self._replicas.items() if each.raft.role == CANDIDATE
-        ]
-        named, layout = self._named_now() + candidates, self._view.layout
+        named, layout = self._maybe_named(), self._view.layout
         children = range(self._known_partitions, layout.count)
         had = {*self._named}
         for child in children:
