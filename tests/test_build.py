@@ -135,6 +135,7 @@ def test_the_functions_that_every_request_runs_are_listed_as_hot() -> None:
     assert len(unlisted) <= STALE_FUNCTIONS_MAX, "\n".join([UPDATE, *sorted(unlisted)])
 
 
+@pytest.mark.slow
 def test_the_training_runs_every_command_group_without_errors(tmp_path: Path) -> None:
     with (
         ServerProcess(tmp_path / "data", "--appendfsync", "no") as server,

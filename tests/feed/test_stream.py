@@ -179,6 +179,7 @@ def test_each_partition_has_its_own_stream():
             assert events(reply) == [f"0 set {name.decode()}key"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
 def test_default_feed_is_trimmed_at_maxmemory_and_the_keys_stay(cluster, policy):
     node = cluster.followers()[0]

@@ -76,6 +76,7 @@ def filled(kind: str) -> Timeless:
     return ours
 
 
+@pytest.mark.slow
 def test_recorded_cases_reply_alike_and_leave_the_same_snapshot_in_either_form() -> None:
     for case in COMMANDS:
         if case.resp == 3:

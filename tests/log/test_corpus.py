@@ -17,6 +17,7 @@ BITS_STRIDE = 29  # a prime, so that every bit position and record offset occurs
 CUTS_STRIDE = 7
 
 
+@pytest.mark.slow
 def test_a_bit_flip_in_a_sealed_log_is_harmless_or_refused_with_its_location() -> None:
     """Durability rule 4 (log/DESIGN.md): only an unsealed last batch may ever be cut."""
     log = SealedLog()

@@ -37,6 +37,7 @@ def split_in_two(cluster, node):
     split(cluster, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("discard", [save, drain, split_in_two])
 def test_no_data_remains_in_a_reference_cycle(discard):
     _of_other_tests = gc.get_objects()  # stay alive, so that their counts do not change

@@ -377,6 +377,7 @@ async def count(simulation: Simulation) -> None:
         await asyncio.sleep(0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_replicated", [True, False])
 def test_counting_under_simulated_faults(is_replicated: bool) -> None:
     simulate(count, seeds=[1], seconds=5, one_server=is_replicated)

@@ -139,6 +139,7 @@ def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
     assert (client("HSET doc:new n 1"), pending() <= 1) == (1, True)
 
 
+@pytest.mark.slow
 def test_a_search_waits_while_many_documents_expire(group):
     client = InlineClient(group.followers()[0])
     script = (

@@ -63,6 +63,7 @@ def test_several_pages_of_index_equal_a_dictionary(seed: int) -> None:
     run(data, 80, (1, 5, 30, 100, 800))
 
 
+@pytest.mark.slow
 def test_deltas_follow_an_index_that_shrinks_and_grows_again() -> None:
     data = ModelledStore(1)
     data.add(0, 1_100)

@@ -15,7 +15,7 @@ from pathlib import Path
 from packaging.requirements import Requirement
 
 from tests.manual.generated import ROOT
-from tests.tiers.plugin import SLOW_SYSTEM_FILES
+from tests.tiers.plugin import FILES_WITH_LIBRARIES
 
 
 def oldest_versions() -> list[str]:
@@ -48,7 +48,7 @@ def run_in(environment: Path, options: list[str]) -> int:
     variables["RESPKV_COMPILED"] = "no"
     left_out = "recent_redis_py or system or reference or ecosystem"
     pytest = [python, "-m", "pytest", "-q", "-m", f"not ({left_out})"]
-    pytest += [f"--ignore={name}" for name in SLOW_SYSTEM_FILES]
+    pytest += [f"--ignore={name}" for name in FILES_WITH_LIBRARIES]
     return subprocess.call([*pytest, *options], cwd=ROOT, env=variables)
 
 

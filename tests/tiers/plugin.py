@@ -26,6 +26,17 @@ REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, 
 LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/cli/", "tests/http/")
 # Collecting these takes seconds in every worker, so the other tiers leave them out.
 SLOW_SYSTEM_FILES = ("tests/http/test_openapi.py",)
+# These import libraries that the extra `test-default` lacks, so the default and slow tiers leave them out.
+FILES_WITH_LIBRARIES = (
+    *SLOW_SYSTEM_FILES,
+    "tests/applications/",
+    "tests/cluster/failover/test_clients.py",
+    "tests/http/dashboard/test_cluster_pages.py",
+    "tests/http/dashboard/test_server_pages.py",
+    "tests/http/test_command.py",
+    "tests/retries/test_libraries.py",
+)
+PURE_TIERS = ("default", "slow")  # they need no other programs, and no other clients
 
 # The skips that CI accepts, besides `NeedsMicromamba`. Each depends on the machine.
 ALLOWED_SKIPS = {
@@ -87,8 +98,10 @@ def _selected_tier(config: pytest.Config) -> str:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    is_slow = collection_path.as_posix().endswith(SLOW_SYSTEM_FILES)
-    return True if is_slow and _selected_tier(config) not in ("system", "all") else None
+    tier, name = _selected_tier(config), collection_path.as_posix()
+    if tier in PURE_TIERS:
+        return any([part in name for part in FILES_WITH_LIBRARIES]) or None
+    return (tier not in ("system", "all") and name.endswith(SLOW_SYSTEM_FILES)) or None
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` looks at the markers
@@ -101,6 +114,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item._id = item.parent.id.child(item.name)
         tier = tier_of(item)
         assert tier == "system" or not item.nodeid.startswith(SLOW_SYSTEM_FILES), item.nodeid
+        assert not (tier in PURE_TIERS and item.nodeid.startswith(FILES_WITH_LIBRARIES)), (
+            item.nodeid
+        )
         if tier != "default":
             item.add_marker(tier)
         (selected if wanted in (tier, "all") else others).append(item)

@@ -116,6 +116,7 @@ def test_commands_of_many_arguments_parse_back(arguments: int) -> None:
     assert Parsed([data[at : at + 999] for at in range(0, len(data), 999)]).commands == pipeline
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.sampled_from([b"", b"a", b"\r\n", b"$1\r\na", b"$", b"x" * 50, b"\r"]), min_size=70

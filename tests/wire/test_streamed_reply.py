@@ -104,6 +104,7 @@ def abandon(long: StreamedReply) -> None:
         pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_abandoned_reply_is_freed_at_any_stage(in_transaction: bool) -> None:
     for steps_taken in range(6):

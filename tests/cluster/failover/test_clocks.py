@@ -67,6 +67,7 @@ def test_a_node_that_boots_with_a_wrong_clock_uses_the_majority_time_as_leader(d
         assert int(seconds) == pytest.approx(time.time(), abs=2)
 
 
+@pytest.mark.slow
 @either_direction
 def test_all_nodes_report_a_clock_that_jumps_until_it_is_corrected(days):
     with SimulatedCluster() as cluster:
@@ -98,6 +99,7 @@ def test_two_nodes_that_disagree_after_a_cold_start_keep_their_keys(days):
         wait_until(lambda: "no majority" in skew_alarm(cluster.nodes[1]))
 
 
+@pytest.mark.slow
 @either_direction
 def test_keys_keep_their_remaining_time_when_all_clocks_change(days):
     with SimulatedCluster() as cluster:

@@ -250,6 +250,7 @@ def test_debug_of_a_damaged_key_replies_and_the_connection_continues(cluster, be
     assert_repaired(cluster, leader)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_overwritten", [False, True])
 def test_a_follower_that_needs_a_snapshot_does_not_delay_the_leaders_repair(
     cluster, is_overwritten

@@ -78,6 +78,7 @@ def test_deleting_through_a_follower_frees_all_disks(cluster, command, filler, r
     assert_recovers(cluster, keys[1::2] if command == "DEL" else [])
 
 
+@pytest.mark.slow
 def test_a_follower_with_a_smaller_disk_recovers_once_the_data_fits(cluster):
     leave_room([next(at for at in cluster.followers() if at is not cluster.nodes[0])], ROOM)
     keys = fill(cluster, 300)

@@ -99,6 +99,7 @@ def test_a_node_that_was_frozen_does_not_blame_its_peers(nodes: SimulatedCluster
         assert listening.call("PING") == [b"pong", b""]
 
 
+@pytest.mark.slow
 def test_nodes_that_share_no_partition_watch_each_other_too() -> None:
     options = "--cluster-partitions", "1", "--cluster-replication-factor", "1"
     with SimulatedCluster(*options, count=7) as cluster:  # five of them store the topology

@@ -41,6 +41,7 @@ def wait_caught_up(leader: SimulatedNode) -> None:
     wait_until(lambda: leader.pipeline("SET last 1", "WAIT 2 500")[1] == 2)
 
 
+@pytest.mark.slow
 def test_the_log_is_kept_under_writes_while_the_receiver_is_briefly_silent(
     transferring: Scene,
 ) -> None:

@@ -37,6 +37,7 @@ def check_shares(placement: Placement, nodes: int) -> None:
         assert leader in voters
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(st.integers(1, 100), st.integers(0, 1 << 30))
 def test_no_node_holds_or_leads_more_than_its_share(nodes: int, seed: int) -> None:

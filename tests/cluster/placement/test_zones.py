@@ -43,6 +43,7 @@ def assert_any_zone_may_be_lost(topology: Topology) -> None:
     assert (topology.critical_zones(), topology.count_zone_violations()) == ([], 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", [RING_PLACEMENT, COPYSET_PLACEMENT])
 def test_a_new_cluster_survives_the_loss_of_any_host(version: int) -> None:
     rng = random.Random(1)

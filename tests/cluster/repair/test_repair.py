@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.cluster.split.splits import split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -38,6 +40,7 @@ def wait_for_states(cluster, *states, reason=""):
     )
 
 
+@pytest.mark.slow
 def test_five_nodes_survive_failures_in_turn_and_take_the_nodes_back():
     with repairing(5) as cluster:
         first, second, third, *_, last = cluster.nodes

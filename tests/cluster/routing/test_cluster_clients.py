@@ -58,6 +58,7 @@ def test_a_pipeline_over_all_nodes_answers_in_order(client: Client) -> None:
     assert replies[2::3] == list(range(1, 301))
 
 
+@pytest.mark.slow
 def test_scan_through_a_cluster_client_returns_every_key_once(client: Client) -> None:
     pipe = client.pipeline()
     for number in range(2000):

@@ -171,6 +171,7 @@ def test_listings_are_complete_in_the_simulator() -> None:
     run_until_exercised(ListingCluster, 30, is_exercised, times=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]])
 @pytest.mark.recent_redis_py
 def test_a_client_with_a_stale_slot_map_gets_one_error_when_a_master_returns(

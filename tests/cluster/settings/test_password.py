@@ -145,6 +145,7 @@ def test_only_a_members_token_turns_a_hash_into_a_login() -> None:
             assert accepted(cluster, password) == [False] * 3
 
 
+@pytest.mark.slow
 def test_rotation_locks_no_client_out_and_keeps_the_quorum(cluster: SimulatedCluster) -> None:
     def writes(password: str) -> bool:
         return b"OK" in [call(node, "SET key 1", password) for node in cluster.running()]

@@ -19,6 +19,7 @@ def turn_feed_on(cluster):
         assert cluster.at_leader(b"RESPKV.FEED", b"ON", stream, b"100", key_at=2) == b"OK"
 
 
+@pytest.mark.slow
 def test_one_node_grows_to_four_that_have_equal_shares():
     with SimulatedCluster("--cluster-auto-join", "yes", count=1) as cluster:
         keys = [b"%d" % number for number in range(20)]

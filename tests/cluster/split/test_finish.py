@@ -2,6 +2,8 @@
 
 from itertools import count
 
+import pytest
+
 from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import LOWER, UPPER, assert_filled, fill, one_partition
@@ -82,6 +84,7 @@ def test_a_child_gets_its_quorum_from_a_replica_whose_parent_is_lost():
         assert_filled(cluster, others=1)
 
 
+@pytest.mark.slow
 def test_a_split_does_not_fill_the_disks_of_followers():
     with one_partition() as cluster:
         leader = cluster.leader_of(UPPER)
@@ -104,6 +107,7 @@ def test_a_split_does_not_fill_the_disks_of_followers():
         wait_for_split(cluster, 2)
 
 
+@pytest.mark.slow
 def test_a_replica_that_is_being_deleted_does_not_split():
     with one_partition(count=4) as cluster:
         fill(cluster)

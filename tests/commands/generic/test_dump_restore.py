@@ -440,6 +440,7 @@ def try_body(body: bytes) -> None:
     ours.check_replicas()
 
 
+@pytest.mark.slow
 def test_repeated_items_take_little_memory() -> None:
     """25 KB may decompress to a million items, so each must cost a few bytes, not an object."""
     count = 20_000

@@ -92,6 +92,7 @@ WRITES: list[Argv] = [
 ]
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=4)
 @given(
     st.sampled_from(

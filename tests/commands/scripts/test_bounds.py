@@ -97,6 +97,7 @@ def test_script_receives_large_replies_and_arguments(handlers: Ours) -> None:
     assert handlers.call([b"EVAL", source, b"9999", *many]) == reply
 
 
+@pytest.mark.slow
 def test_many_large_scripts_run(handlers: Ours) -> None:
     for number in range(120):
         source = f"local id = {number} local t = {{{'1.5,' * 40_000}}} return #t"

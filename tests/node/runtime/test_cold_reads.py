@@ -100,6 +100,7 @@ def test_malformed_commands_get_their_errors(client: Client) -> None:
     assert all(isinstance(reply, Exception) for reply in client.pipeline(*lines))
 
 
+@pytest.mark.slow
 def test_a_sweep_does_not_block(standalone: ServerProcess, client: Client) -> None:
     client.pipeline("SELECT 2", "SET brief 1 PX 1500", "SELECT 0")
     displace(client)
@@ -139,6 +140,7 @@ def test_replicas_wait_for_the_commands_of_other_nodes(tmp_path: Path) -> None:
             assert forwarding.reply() == 2
 
 
+@pytest.mark.slow
 def test_a_cluster_node_whose_read_hangs_redirects_the_client(tmp_path: Path) -> None:
     with LocalCluster(tmp_path, *SMALL_CACHE, program=FAULTY, default_timeout=True) as cluster:
         leader = cluster.leader_of(b"{t}")
