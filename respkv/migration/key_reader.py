@@ -76,16 +76,16 @@ class KeyReader:
             counts.update(listed | {self._db: size})
         return {db: keys for db, keys in counts.items() if keys}
 
-    def _size(self, address: Address) -> int:
-        """Run DBSIZE. After a failover, a master refuses it once for each change of its slots."""
+    def _size(self, address: Address) -> Any:
+        """Run DBSIZE, which a master may refuse just after a failover."""
         with self.server.explaining():
             for _ in range(DBSIZE_RETRIES):
                 try:
-                    return int(self._client(address).call("DBSIZE"))
+                    return self._client(address).call("DBSIZE")
                 except Refused as refusal:
                     if not is_brief(refusal):
                         raise
-            return int(self._client(address).call("DBSIZE"))
+            return self._client(address).call("DBSIZE")
 
     def select(self, db: int) -> None:
         """Select the database for the calls below. One that the server lacks is empty."""
