@@ -22,12 +22,10 @@ COMPOSED: Final = 4  # a script or transaction: the commands that it calls are l
 # Batch states; DESIGN.md has the diagram. A batch ends when it is popped from the proposal queue.
 COLLECTING: Final = 0  # the current batch, which new commands join
 QUEUED: Final = 1  # sealed, and waiting to be proposed or, if it needs no entry, answered
-ANNOUNCING: Final = 2  # a follower's batch: the notice that its scripts start is being sent
-ANNOUNCED: Final = 3  # that notice has left, so the scripts may start
-RUNNING: Final = 4  # executing speculatively on the leader
-PROPOSED: Final = 5  # in this node's log, at `term` and `index`
-SENT: Final = 6  # forwarded to the leader of `term`, as batch `number`
-REFUSED: Final = 7  # will never be applied; its commands get `refusal`
+RUNNING: Final = 2  # executing speculatively on the leader
+PROPOSED: Final = 3  # in this node's log, at `term` and `index`
+SENT: Final = 4  # forwarded to the leader of `term`, as batch `number`
+REFUSED: Final = 5  # will never be applied; its commands get `refusal`
 
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
@@ -59,6 +57,7 @@ class Batch:
         self.term = 0
         self.index = 0
         self.is_speculative = False  # executed before it is logged; see apply/speculation.py
+        self.is_alone = False  # never executed before its entry is committed
         self.is_part = False  # a split batch: a later part has the same serial
         self.is_abandoned = False  # its clients were closed, as the outcome is unknown
         self.refusal = b""  # the error line for all its commands, once it is refused

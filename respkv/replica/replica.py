@@ -40,7 +40,7 @@ from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.routing import ROUTED
-from respkv.replica.core.writes import WritePath
+from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.prefetch import CommandProbe, PrefetchWait, look_ahead, probe_entry
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer, with_origin
@@ -51,6 +51,7 @@ from respkv.wire.run import Argv, Run, encode_command
 
 logger = logging.getLogger("respkv")
 
+WAVE_MS_MAX: Final = 20  # a wave runs within one turn, and takes no further batch after this
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
 APPLIED_BYTES_MAX: Final = 16 << 10  # of entries that a sole voter keeps in memory
@@ -86,6 +87,7 @@ class Replica(WritePath):
         self._probed_index = 0  # the entries up to here need no further probe
         self._entry_wait = PrefetchWait(runtime)
         self._script_wait = PrefetchWait(runtime)
+        self._wave_ends_ms = 0  # while `_propose_batch` may add batches to a wave; otherwise 0
         self.poison = PoisonEntries(partition, raft)
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
@@ -411,6 +413,8 @@ class Replica(WritePath):
     def _propose_batch(self) -> None:
         if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted
+        if self._forwarder is not None and self._may_speculate() and self._has_waiting_scripts():
+            self._wave_ends_ms = self.runtime.monotonic_ms() + WAVE_MS_MAX
         if self.proposals.has_unproposed and not self.redirects:
             if self.leading_term == 0:
                 self.proposals.split_mixed()
@@ -423,12 +427,21 @@ class Replica(WritePath):
         if self.proposals.current.items and not keeps_collecting:
             self._seal_batch(in_flush=True)
             self.resolve_unproposed()
+        self._wave_ends_ms = 0
+
+    def _has_waiting_scripts(self) -> bool:
+        proposals = self.proposals
+        return (
+            proposals.current.is_speculative
+            or any([batch.is_speculative for batch in proposals.sealed])
+            or (self._forwarder is not None and self._forwarder.has_arrived_scripts())
+        )
 
     def _awaits_speculation(self) -> bool:
         """Return whether the current batch could not be proposed until the whole log is applied.
 
-        It then stays open. Sealed batches with scripts would each take a commit of their own. It is
-        sealed if followers' batches could otherwise keep overtaking it.
+        It then stays open, so that all its commands share one entry. It is sealed if followers'
+        batches could otherwise keep overtaking it.
         """
         proposals = self.proposals
         return (
@@ -438,6 +451,7 @@ class Replica(WritePath):
                 or (proposals.current.is_speculative and not self._has_arrived())
             )
             and self.applied_index < self.raft.last_index
+            and not self._may_speculate()
         )
 
     def _propose(self, batch: Batch) -> bool:
@@ -461,12 +475,15 @@ class Replica(WritePath):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
+        if self._wave_ends_ms and self.runtime.monotonic_ms() > self._wave_ends_ms:
+            self._wave_ends_ms = 0
+        joins_wave = self._joins_wave(batch)
+        if joins_wave and batch.origin is None:
+            batch.is_speculative = True
         if batch.is_speculative:
             if batch.origin is not None and not batch.is_probed and self._may_speculate():
                 self._probe_forwarded(batch)
-            if not (self._may_speculate() and self._executor.announce(self, batch)):
-                return False
-            return self._executor.speculate(self, batch)
+            return self._may_speculate() and self._executor.speculate(self, batch)
         payload, kind, node = concatenate(batch.payload), COMMANDS, 0
         if batch.origin is not None:
             node, kind = batch.origin.sender, FORWARDED
@@ -478,6 +495,8 @@ class Replica(WritePath):
         batch.mark_proposed(entry.term, entry.index)
         if batch.serial == self._fence_serial and batch.origin is None:
             self._fence_index = entry.index
+        if joins_wave and batch.origin is not None and not self._has_cold_keys(entry):
+            self._executor.run_ahead(self, batch, entry, batch.origin)
         return True
 
     # --- write forwarding --------------------------------------------------------------------
@@ -532,15 +551,29 @@ class Replica(WritePath):
     # --- speculative execution ---------------------------------------------------------------
 
     def _may_speculate(self) -> bool:
-        """Return whether a batch may run speculatively: this leader has applied its whole log."""
+        """Return whether a batch may run now: the whole log is applied, or in the growing wave."""
         return (
-            not self.is_ahead
-            and self.raft.role == LEADER
+            self.raft.role == LEADER
+            and (not self.is_ahead or (self._wave_ends_ms > 0 and not self.state.is_lost))
             and self.log_clock.is_set
             and not self.raft.is_transferring
-            and self.applied_index == self.raft.last_index
+            and self.applied_index + len(self.state.wave) == self.raft.last_index
             and not self._script_wait.is_waiting
         )
+
+    def _joins_wave(self, batch: Batch) -> bool:
+        """Return whether a batch without scripts runs now, so that scripts behind it can too."""
+        return (
+            self._wave_ends_ms > 0
+            and not (batch.is_speculative or batch.is_alone)
+            and batch.payload_bytes <= ENTRY_BYTES_MAX
+            and self._may_speculate()
+        )
+
+    def _has_cold_keys(self, entry: Entry) -> bool:
+        if not self.runtime.storage.budget.is_partial:
+            return False
+        return bool(probe_entry(self.keyspace, entry, parse_entry(entry) or []).cold)
 
     def _probe_forwarded(self, batch: Batch) -> None:
         batch.is_probed = True
@@ -585,13 +618,17 @@ class Replica(WritePath):
     # --- applying ----------------------------------------------------------------------------
 
     def _apply_committed(self) -> None:
+        last = self.state.speculation
+        if last is not None and last.index > self.raft.commit_index:
+            return  # replies and hooks would see the writes of the wave's uncommitted entries
         applied_commands = 0
         while self.applied_index < self.raft.commit_index:
             if self.state.is_lost or self.awaits_record:
                 return
-            if self.raft.role != LEADER and self._is_backlogged():
+            may_pause = not self.state.wave
+            if may_pause and self.raft.role != LEADER and self._is_backlogged():
                 return  # a leader refuses writes instead, and must apply those that free space
-            if applied_commands >= APPLY_COMMANDS_PER_TURN:
+            if may_pause and applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
                 return
             if not self._stored and self.applied_index < self.raft.log.evicted_index:
@@ -872,8 +909,8 @@ class Replica(WritePath):
     def abandon_proposals(self) -> None:
         """Close the clients of in-flight batches and blocked calls, and refuse queued batches."""
         self.resolve_unproposed()
-        if self.state.speculation is not None:
-            self.state.speculation.abandon()
+        for speculation in self.state.wave:
+            speculation.abandon()
         for batch in list(self.proposals.sealed):
             if batch.is_in_flight:
                 batch.abandon()
@@ -993,7 +1030,7 @@ class Replica(WritePath):
         self.raft.resign()
         self._sync_role()
         self._abandon_up_to(self.raft.last_index, self.raft.term)
-        self.state.end_speculation()
+        self.state.mark_lost()
         self._blocked.abandon_all()
         if self.keyspace.local.changed is not None:
             self.keyspace.local.changed = [None]  # clients' caches would miss the next changes

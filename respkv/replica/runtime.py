@@ -36,6 +36,7 @@ class Runtime(Clock):
     rng: Rng
     notifier: Notifier
     storage: NodeStorage
+    send_messages: Callable[[], None]  # flushes the messages to peers
     inputs: int = 0  # counts the arrivals of requests from the node's clients
     has_readers: bool = False  # this turn has clients that need not wait for its sync
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it

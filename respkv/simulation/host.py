@@ -113,8 +113,7 @@ class SimulatedProcess:
 class Host(Runtime):
     """One simulated server process. Subclasses implement its life cycle."""
 
-    # Set by the constructor of `Node`.
-    send_messages: Callable[[], None]
+    # Set by the constructor of `Node`, like `send_messages`.
     on_end_of_turn: Callable[[], None]
 
     def __init__(self, world: World, number: int, options: dict[str, str]) -> None:

@@ -128,11 +128,16 @@ class StatusRecorder(OneVoter):
 
     def __init__(self, disk: FaultyDisk, follower: int) -> None:
         self.statuses: list[int] = []
+        self._queued: list[int] = []
         super().__init__(disk, follower)
 
     def send(self, message: Any) -> None:
         if isinstance(message, ForwardAnswer):
-            self.statuses.append(message.status)
+            self._queued.append(message.status)
+
+    def send_messages(self) -> None:
+        self.statuses += self._queued
+        self._queued = []
 
 
 def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
@@ -146,7 +151,10 @@ def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
     )
     node.replica.handle_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()
+    node.send_messages()
     assert node.statuses == []  # an earlier entry is not committed yet
     node.replica.step(Message(APPEND_REPLY, 2, 1, term, index=last))
     node.turns()
+    assert node.statuses == [BEGUN]  # it has left without waiting for the turn's end
+    node.send_messages()
     assert node.statuses == [BEGUN, ENDED]

@@ -40,8 +40,7 @@ COALESCE_SECONDS: Final = 0.01  # ready replies stop waiting for the client's ne
 class NodeRuntime(Runtime):
     """Implements `Runtime` on an asyncio event loop."""
 
-    # Set by the constructor of `Node`, like `notifier`.
-    send_messages: Callable[[], None]  # flushes the messages to peers
+    # Set by the constructor of `Node`, like `notifier` and `send_messages`.
     on_end_of_turn: Callable[[], None]
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:

@@ -10,6 +10,7 @@ rebuilt.
 from collections.abc import Callable
 
 from respkv.commands.common.blocking import BlockedReply, caller
+from respkv.keyspace.blocked import BlockedCallId
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change
 from respkv.replica.apply.effects_log import EntryEffects
@@ -57,11 +58,31 @@ class Speculation:
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
         self._outcome: Outcome
+        self._unblocked: list[tuple[BlockedCallId, object]] = []
+        self._changed: list[Change] = []  # those that belong to no item
 
     @property
     def script_has_written(self) -> bool:
         """Whether the preempted script has called a write command."""
         return self.effects.has_called
+
+    def withhold(self) -> None:
+        """Take this entry's news for clients out of the keyspace, before the next entry runs."""
+        keyspace = self._keyspace
+        if keyspace.blocked.answered:
+            self._unblocked = list(keyspace.blocked.answered)
+            keyspace.blocked.answered.clear()
+        if keyspace.local.changed:
+            self._changed, keyspace.local.changed = keyspace.local.changed, []
+        if self.batch.origin is not None:
+            keyspace.blocked.set_node(self.index, self.batch.origin.sender)
+
+    def release(self) -> None:
+        """Put back what `withhold` has taken, now that the entry is being applied."""
+        keyspace = self._keyspace
+        keyspace.blocked.answered.extend(self._unblocked)
+        if keyspace.local.changed is not None:
+            keyspace.local.changed.extend(self._changed)
 
     def pop_rest(self) -> list[Item]:
         """Remove and return the items that did not run because the entry is full."""

@@ -129,8 +129,8 @@ class ReplicaBase(LogClient):
 
     def is_script_running(self) -> bool:
         """Return whether a long script is in mid-run, paused so that other clients are served."""
-        speculation = self.state.speculation
-        return speculation is not None and not speculation.is_logged
+        wave = self.state.wave
+        return len(wave) > 0 and not wave[-1].is_logged
 
     def followers_holding(self, index: int) -> int:
         """Return how many followers are known to have persisted the log up to an applied `index`.
@@ -251,6 +251,7 @@ class ReplicaBase(LogClient):
         if self.proposals.current.items or self.proposals.current.is_speculative:
             self._seal_batch()
         self.log_internal(command, *arguments)
+        self.proposals.current.is_alone = True
         return self._seal_batch().serial - 1
 
     def _seal_batch(self, in_flush: bool = False) -> Batch:

@@ -203,7 +203,7 @@ class BlockedClients:
         self, replica: ReplicaBase, client: Client | None, position: int, blocked: BlockedReply
     ) -> None:
         """Register the client whose call blocked at a position of the entry being applied."""
-        call_id = (replica.keyspace.context.index, position)
+        call_id = (replica.applied_index + 1, position)
         if client is None:
             return
         call = self._reblocking.pop(client, None)

@@ -1,20 +1,20 @@
 """Executes batches: when their entry is applied, or speculatively, before it is logged."""
 
+from contextlib import suppress
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
-from respkv.entry import COMMANDS, FORWARDED
+from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
+from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.speculation import Outcome, Speculation
 from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
-    ANNOUNCED,
-    ANNOUNCING,
     AWAITED_READ,
     COMPOSED,
     LOCAL,
@@ -30,7 +30,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import answer_forward
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
-from respkv.replica.protocol.forward import BEGUN, ENDED, Origin, with_origin
+from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
@@ -42,10 +42,10 @@ SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a s
 class Executor:
     """Runs the items of batches, and delivers their replies.
 
-    A batch with scripts runs speculatively on the leader, as a `Speculation`. There is at most one
-    at a time, and it starts only on a keyspace that has applied the whole log. Until its effects
-    are proposed, Raft is held, so that they get exactly the index they ran as. Replies and Pub/Sub
-    messages are withheld until that entry is committed.
+    A batch with scripts runs speculatively on the leader, as a `Speculation`. It starts only on a
+    keyspace that has applied or run the whole log. Until its effects are proposed, Raft is held, so
+    that they get exactly the index they ran as. Replies and Pub/Sub messages are withheld until the
+    last entry of its wave is committed.
     """
 
     def __init__(self, runtime: Runtime, blocked: BlockedClients) -> None:
@@ -117,25 +117,46 @@ class Executor:
         time_ms = max(replica.log_clock.now_ms(), raft.log_time_ms)
         index = raft.last_index + 1
         replica.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
-        if self.libraries_before_run.version != replica.keyspace.libraries.version:
-            self.libraries_before_run = replica.keyspace.libraries.copy()
-        if self.settings_before_run.version != replica.keyspace.settings.version:
-            self.settings_before_run = replica.keyspace.settings.copy()
         raft.is_held = True
         batch.state = RUNNING
+        speculation = self._begin(replica, batch, index)
+        if batch.reports_changes:
+            replica.watch_changes(replica.watches_changes)
+        return self._resume(replica, speculation)
+
+    def run_ahead(self, replica: ReplicaBase, batch: Batch, entry: Entry, origin: Forward) -> None:
+        """Add a follower's entry without scripts to the wave; it is proposed, but not sent yet."""
+        speculation = self._begin(replica, batch, entry.index)
+        speculation.is_logged = True
+        with suppress(RecordDamaged):  # the keyspace is lost, and the wave with it
+            apply_entry(replica.keyspace, entry, None, None)
+        speculation.withhold()
+        answer_forward(replica, origin, ENDED)
+
+    def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
+        """Add a batch to the wave, and tell the follower that sent it.
+
+        If the batch crashes this process, that follower then does not send it to the next leader.
+        """
+        if batch.origin is not None:
+            answer_forward(replica, batch.origin, BEGUN)
+            self._runtime.send_messages()
+        if not replica.is_ahead:
+            if self.libraries_before_run.version != replica.keyspace.libraries.version:
+                self.libraries_before_run = replica.keyspace.libraries.copy()
+            if self.settings_before_run.version != replica.keyspace.settings.version:
+                self.settings_before_run = replica.keyspace.settings.copy()
         speculation = Speculation(
             batch,
             replica.keyspace,
-            raft.term,
+            replica.raft.term,
             index,
             (ENTRY_BYTES_MAX, SCRIPT_BYTES_MAX if replica.is_sole_voter else PENDING_BYTES_MAX),
             replica.refusals.growth,
             self._is_time_up,
         )
         replica.state.begin_speculation(speculation)
-        if batch.reports_changes:
-            replica.watch_changes(replica.watches_changes)
-        return self._resume(replica, speculation)
+        return speculation
 
     def _is_time_up(self) -> bool:
         return self._runtime.is_time_up(self._resumed_ms)
@@ -172,12 +193,13 @@ class Executor:
             replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
-        if replica.state.is_lost:  # to damage: the speculation is discarded with the keyspace
-            replica.state.end_speculation()
+        if replica.state.is_lost:  # to damage: the wave is discarded with the keyspace
+            replica.state.mark_lost()
             batch.state = QUEUED
             if batch.origin is not None:
                 answer_forward(replica, batch.origin, ENDED)
             return False
+        speculation.withhold()
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         if origin is not None:
@@ -202,19 +224,6 @@ class Executor:
             rest.origin, rest.versions = origin, batch.versions[len(speculation.outcomes) :]
             rest.reports_changes = batch.reports_changes
         replica.proposals.insert_rest(batch, rest)
-        return False
-
-    def announce(self, replica: ReplicaBase, batch: Batch) -> bool:
-        """Return whether a forwarded batch's scripts may start; if not, notify its node first.
-
-        If the scripts crash this process, that node then does not send them to the next leader.
-        """
-        if batch.origin is None or batch.state in (ANNOUNCED, RUNNING):
-            return True
-        if batch.state == QUEUED:
-            batch.state = ANNOUNCING
-            answer_forward(replica, batch.origin, BEGUN)
-            self._runtime.run_steps(_mark_announced(replica, batch))
         return False
 
     def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
@@ -264,6 +273,7 @@ class Executor:
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Send the replies and Pub/Sub messages of a speculation that is now committed."""
         notifier = self._runtime.notifier
+        speculation.release()
         for outcome in speculation.outcomes:
             client, _, _, _, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
@@ -330,14 +340,6 @@ class Executor:
             done += 1
         del items[:done]
         return outcomes
-
-
-def _mark_announced(replica: ReplicaBase, batch: Batch) -> Steps[None]:
-    """Run as a step, which starts after this turn's messages have left."""
-    batch.state = ANNOUNCED
-    replica.log_writer.touch(replica)
-    return
-    yield 0
 
 
 def _has_ended(speculation: Speculation) -> bool:

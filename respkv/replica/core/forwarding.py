@@ -130,6 +130,10 @@ class Forwarder:
         if refusal:
             answer_forward(replica, message, REFUSED, refusal)
 
+    def has_arrived_scripts(self) -> bool:
+        """Return whether one of the batches that are not queued yet must run speculatively."""
+        return any([message.is_speculative for message in self.arrived])
+
     def queue_arrived(self, replica: ReplicaBase) -> None:
         """Queue the followers' batches behind those that are queued already."""
         arrived, self.arrived = self.arrived, []

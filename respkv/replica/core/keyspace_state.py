@@ -7,7 +7,9 @@ from respkv.log.damage import LogDamaged
 from respkv.replica.apply.speculation import Speculation
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
-SPECULATIVE: Final = 1  # it also has the effects of a batch whose entry is not applied yet
+SPECULATIVE: Final = (
+    1  # it also has the effects of a wave of batches whose entries are not applied yet
+)
 LOST: Final = 2  # it is wrong, and is rebuilt from the local checkpoint and log
 DAMAGED: Final = 3  # it is wrong, and the local checkpoint may be unreadable
 DIVERGED: Final = 4  # it is wrong, and so is the local checkpoint
@@ -22,12 +24,18 @@ class KeyspaceState:
 
     def __init__(self, raft: Raft) -> None:
         self.value = COMMITTED
-        # The batch that is executing or uncommitted. It outlasts SPECULATIVE if the state is lost.
-        self.speculation: Speculation | None = None
+        # The batches that have run as the entries after the last applied one, oldest first. Only the
+        # last may still be executing. They outlast SPECULATIVE if the state is lost.
+        self.wave: list[Speculation] = []
         self.damage: LogDamaged | None = None  # until the local files are known to avoid it
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
         self.reads_without_quorum = False
         self._raft = raft
+
+    @property
+    def speculation(self) -> Speculation | None:
+        """The last batch of the wave."""
+        return self.wave[-1] if self.wave else None
 
     @property
     def is_lost(self) -> bool:
@@ -44,20 +52,22 @@ class KeyspaceState:
         self.reads_without_quorum = serves_alone and self.value == COMMITTED
 
     def begin_speculation(self, speculation: Speculation) -> None:
-        """COMMITTED becomes SPECULATIVE."""
-        self.speculation = speculation
+        """COMMITTED becomes SPECULATIVE, or the wave grows."""
+        self.wave.append(speculation)
         self._enter(SPECULATIVE)
 
     def end_speculation(self) -> Speculation | None:
-        """Remove and return the speculation, whose entry is being applied unless the state is lost."""
-        speculation, self.speculation = self.speculation, None
-        if self.value == SPECULATIVE:
+        """Remove and return the oldest speculation, whose entry is being applied."""
+        if not self.wave:
+            return None
+        speculation = self.wave.pop(0)
+        if self.value == SPECULATIVE and not self.wave:
             self._enter(COMMITTED)
         return speculation
 
     def mark_lost(self) -> None:
-        """Discard the keyspace and its speculation, whose entry will never be applied."""
-        self.speculation = None
+        """Discard the keyspace and its wave, of which some entry may never be applied."""
+        self.wave = []
         self._lose(LOST)
 
     def mark_damaged(self, damage: LogDamaged) -> None:
@@ -80,7 +90,7 @@ class KeyspaceState:
 
     def mark_replaced(self) -> None:
         """Any state becomes COMMITTED, with a keyspace that was rebuilt or received."""
-        self.speculation = self.damage = None
+        self.wave, self.damage = [], None
         self._raft.may_campaign = True
         self._enter(COMMITTED)
 

@@ -93,7 +93,8 @@ class WatchedReplica(Replica):
         self._change_forms()
         self._check_proposal_queue()
         self._check_open_batches()
-        if entry.index % DIGEST_EVERY == 0 and not self._host.has_bit_flips:  # it would find them
+        # A digest would find flipped bits. Within a wave, the keyspace has later entries too.
+        if entry.index % DIGEST_EVERY == 0 and not (self._host.has_bit_flips or self.state.wave):
             self._invariants.state_seen(self._host, entry.index, state_digest(self.keyspace))
         return applied
 
@@ -209,7 +210,12 @@ class WatchedExecutor(Executor):
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Count the committed speculation."""
         world = _host_of(replica).world
+        last = replica.state.speculation
+        if last is not None and last.index > replica.raft.commit_index:
+            raise Violation(f"node {_host_of(replica).id} replies before its wave is committed")
         world.count("speculative batches")
+        world.count("batches with another in their wave", last is not None)
+        world.count("plain batches run ahead", not speculation.batch.is_speculative)
         world.count("batches split", speculation.batch.is_part)
         super().deliver(replica, speculation)
 

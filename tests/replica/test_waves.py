@@ -1,0 +1,114 @@
+"""Batches that wait for a script share one commit, whichever nodes they come from."""
+
+from statistics import median
+
+import pytest
+
+from respkv.simulation.world import MILLISECOND
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.simulation.few_seeds import run_until_exercised
+from tests.simulation.waves import WaveCluster
+
+ROUND_TRIP_MS = 40
+SCRIPT = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 count"
+
+
+@pytest.fixture
+def group():
+    """Three distant nodes."""
+    with SimulatedReplicatedCluster() as nodes:
+        for sender in nodes.nodes:
+            for recipient in nodes.nodes:
+                nodes.delay(sender, recipient, ROUND_TRIP_MS / 2000)
+        nodes.advance(0.5)
+        yield nodes
+
+
+def send_as_one_wave(group, *requests):
+    """Send each (node, command) so that the leader gets them in order, during one commit."""
+    leader = group.leader()
+    clients = [InlineClient(node) for node, _ in requests]
+    arrivals = [(0, InlineClient(leader), leader, SCRIPT + ":first")]
+    for number, (node, command) in enumerate(requests):
+        arrivals.append((22 + 3 * number, clients[number], node, command))
+    sends = [(at - (0 if node is leader else 20), each, line) for at, each, node, line in arrivals]
+    now = 0
+    for at, client, line in sorted(sends, key=lambda each: each[0]):
+        group.advance((at - now) / 1000)
+        client.send_all(line)
+        now = at
+    return clients
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [[SCRIPT], ["GET a", "SET a 1", SCRIPT, "GET a"], ["SET a 1"]],
+    ids=["script", "mixed pipeline", "write among scripts"],
+)
+def test_scripts_from_all_nodes_queue_for_at_most_one_commit(group, commands) -> None:
+    """The request travels to the leader, waits for one commit, takes its own, and returns."""
+    round_trips = []
+
+    def work(node, commands):
+        with InlineClient(node) as client:
+            for _ in range(6):
+                began = group.world.now
+                client.pipeline(*commands)
+                round_trips.append((group.world.now - began) / MILLISECOND / ROUND_TRIP_MS)
+
+    tasks = []
+    for number in range(24):
+        node, sent = group.nodes[number % 3], commands if number % 2 else [SCRIPT]
+        tasks.append(group.spawn(lambda node=node, sent=sent: work(node, sent)))
+        group.advance(0.003)
+    for task in tasks:
+        task.result()
+    assert median(round_trips) < 3.6
+    assert max(round_trips) < 6.6  # a follower's window may have been full
+
+
+@pytest.mark.parametrize("blocks_at", [0, 1], ids=["leader", "follower"])
+def test_a_call_blocks_and_is_served_within_a_wave(group, blocks_at) -> None:
+    nodes = [group.leader(), *group.followers()]
+    _, blocked, _, pusher, last = send_as_one_wave(
+        group,
+        (nodes[blocks_at], SCRIPT),
+        (nodes[blocks_at], "BLPOP list 0"),
+        (nodes[2], SCRIPT),
+        (nodes[2], "RPUSH list a b"),
+        (nodes[1], "EVAL \"return redis.call('LRANGE', KEYS[1], 0, -1)\" 1 list"),
+    )
+    assert (pusher.reply(), last.reply()) == (2, [b"b"])
+    assert blocked.reply() == [b"list", b"a"]
+    assert [node.call("LRANGE", "list", "0", "-1") for node in nodes] == [[b"b"]] * 3
+
+
+def test_notifications_of_a_wave_are_in_order_and_wait_for_its_commit(group) -> None:
+    leader, (one, other) = group.leader(), group.followers()
+    leader.call("CONFIG", "SET", "notify-keyspace-events", "K$")
+    subscriber = InlineClient(leader)
+    subscriber("SUBSCRIBE __keyspace@0__:count")
+    send_as_one_wave(group, (one, SCRIPT), (other, "SET count 7"), (one, SCRIPT))
+    began = group.world.now
+    assert [subscriber.reply()[2] for _ in range(3)] == [b"incrby", b"set", b"incrby"]
+    assert group.world.now - began > ROUND_TRIP_MS * MILLISECOND
+    assert leader.call("GET", "count") == b"8"
+
+
+def test_the_followers_repeat_a_wave_that_is_lost_with_its_leader(group) -> None:
+    leader, (one, other) = group.leader(), group.followers()
+    clients = send_as_one_wave(group, (one, SCRIPT), (other, "INCR count"), (one, SCRIPT))
+    group.advance(0.028)
+    group.cut(leader, inbound=False)
+    assert sorted(client.reply() for client in clients) == [1, 2, 3]
+    group.heal()
+    assert [node.call("GET", "count") for node in group.nodes] == [b"3"] * 3
+
+
+@pytest.mark.slow
+def test_waves_under_faults() -> None:
+    def is_exercised(counts) -> bool:
+        return counts["plain batches run ahead"] > 0 and counts["states lost"] > 0
+
+    run_until_exercised(WaveCluster, 40, is_exercised, times=1)
