@@ -31,6 +31,7 @@ FILES_WITH_LIBRARIES = (
     *SLOW_SYSTEM_FILES,
     "tests/applications/",
     "tests/cluster/failover/test_clients.py",
+    "tests/http/api/test_proxy.py",
     "tests/http/dashboard/test_cluster_pages.py",
     "tests/http/dashboard/test_server_pages.py",
     "tests/http/test_command.py",
