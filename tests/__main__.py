@@ -24,7 +24,7 @@ GROUPS = {
         "retries": "tests.simulation.retries",
         "feed": "tests.feed.simulation",
         "listings": "tests.cluster.routing.listings",
-        "waves": "tests.simulation.waves",
+        "waves": "tests.replica.waves",
         "data": "tests.simulation.data",
         "search": "tests.search.simulation",
         "upgrades": "tests.simulation.upgrades",

@@ -7,8 +7,8 @@ import pytest
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.replica.waves import WaveCluster
 from tests.simulation.few_seeds import run_until_exercised
-from tests.simulation.waves import WaveCluster
 
 ROUND_TRIP_MS = 40
 SCRIPT = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 count"
