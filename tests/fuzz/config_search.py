@@ -54,6 +54,7 @@ logfile ""
 maxclients 100
 maxmemory-clients 0
 min-replicas-to-write 0
+disable-thp no
 oom-score-adj no
 pidfile ""
 repl-backlog-size 1mb

@@ -11,7 +11,8 @@ pytestmark = pytest.mark.system
 CASES = ["string 64 100000", "deadline 64 100000"]
 CASES += ["flags 40 200000", "documents 1 30000", "tokens 50 600000", "set 40 200000"]
 for kind in ("hash", "list", "set", "zset", "stream"):
-    CASES += [f"{kind} 8 400000", f"{kind} 100000 400000"]
+    large = 1_600_000 if kind == "list" else 400_000  # a long list takes 17 bytes an element
+    CASES += [f"{kind} 8 400000", f"{kind} 100000 {large}"]
 
 
 @pytest.mark.parametrize("case", CASES)

@@ -1,5 +1,6 @@
 """Everything in `surface.txt`, the public surface of the last release, is still offered."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -20,7 +21,8 @@ def test_nothing_that_was_released_is_removed() -> None:
     released = items_of(Path(__file__).with_name("surface.txt").read_text())
     assert released
     command = [sys.executable, "-m", "tests.releases.surface"]
-    removed = released - items_of(subprocess.check_output(command, cwd=ROOT, text=True))
+    source = os.environ | {"RESPKV_COMPILED": "no"}  # `respkv.testing.simulate` needs it
+    removed = released - items_of(subprocess.check_output(command, cwd=ROOT, text=True, env=source))
     assert not removed, "\n".join(sorted(removed))
 
 
