@@ -6,6 +6,11 @@ Random calls of every command run in this version, under semantics that both ver
 released version replays the logged entries, and must then produce the same snapshot.
 """
 
+# ruff: noqa: E402
+from tests.tiers.compiled import import_source
+
+import_source()  # before any module is imported as compiled code, which rejects the fuzzer's fakes
+
 import argparse
 import logging
 import subprocess

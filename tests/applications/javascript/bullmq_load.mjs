@@ -72,7 +72,7 @@ const parts = {
     await queue.addBulk(bulk(jobs, (number) => ({ priority: 1 + (number % 7) })));
     const one = { concurrency: 1 };
     await work(queue.name, jobs, async (job) => order.push(job.opts.priority), one);
-    assert.deepEqual(order, order.toSorted());
+    assert.deepEqual(order, [...order].sort());
   },
   async flows(queue) {
     const flow = new FlowProducer({ connection });
