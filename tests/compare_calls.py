@@ -4,6 +4,11 @@
 replies differ, or if a command has only ever returned errors.
 """
 
+# ruff: noqa: E402
+from tests.tiers.compiled import import_source
+
+import_source()  # the modules with the cases import the simulator
+
 import re
 import sys
 import tempfile
