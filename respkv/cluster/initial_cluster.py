@@ -57,7 +57,7 @@ class InitialCluster:
     `databases` is the database count in replicated mode, and 0 in cluster mode. `semantics` is the
     highest version that all members supported at bootstrap; the version in use may be higher by
     now. `is_count_set` tells that `cluster-partitions` was set; releases before 0.4.0 omit it.
-    `was_standalone` tells that `respkv cluster grow` made it; releases before 0.5.0 omit that.
+    `was_standalone` is true if `respkv cluster grow` made it; releases before 0.5.0 omit that.
     """
 
     def __init__(

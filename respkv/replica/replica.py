@@ -77,7 +77,7 @@ class Replica(WritePath):
         self._snapshot_peers: list[int] = []
         self.awaits_record = False  # an installed snapshot is not yet recorded in the WAL
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
-        self.after_entry: Callable[[], None] | None = None  # sees a state without speculation
+        self.after_entry: Callable[[], None] | None = None  # within a wave, `is_ahead` still holds
         self._stored: list[Entry] = []  # the next entries to apply, read from the WAL; last first
         self._cache_share = self.log_writer.wal.cache_share()
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index

@@ -55,9 +55,8 @@ _COMPRESSORS: Final = {
 }
 _PREAMBLE: Final = re.compile(rb"aof-(preamble|base)\xc0\x01")  # commands may follow the checksum
 _END_MARK: Final = re.compile(rb"[0-9a-f]{40}")  # `redis-cli --rdb -` leaves it in its output
-_OPCODE_MIN: Final = (
-    100  # no server has a type that high, and Redis Enterprise's opcodes begin here
-)
+# No server has a type that high, and Redis Enterprise's opcodes begin here.
+_OPCODE_MIN: Final = 100
 _OPCODES: Final = range(opcodes.KEY_METADATA, opcodes.END + 1)
 _REDIS_OPCODES: Final = (opcodes.FLASH_LRU, opcodes.SLOT_NUMBER, opcodes.HASH_TEMPLATE)
 _IGNORED_NUMBERS: Final = {

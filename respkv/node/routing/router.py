@@ -81,7 +81,7 @@ class ClusterRouter:
         self.users = users
         self._libraries = libraries
         self._stale_maps = StaleSlotMaps()
-        self._losses_sent: dict[str, int] = {}  # by client host: the last loss that it was told of
+        self._losses_sent: dict[str, int] = {}  # by client host: the last loss it was notified of
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
         self._held: list[Session] = []

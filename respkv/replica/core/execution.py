@@ -134,7 +134,7 @@ class Executor:
         answer_forward(replica, origin, ENDED)
 
     def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
-        """Add a batch to the wave, and tell the follower that sent it.
+        """Add a batch to the wave, and notify the follower that sent it.
 
         If the batch crashes this process, that follower then does not send it to the next leader.
         """
