@@ -24,7 +24,7 @@ GROUPS = {
         "retries": "tests.simulation.retries",
         "feed": "tests.feed.simulation",
         "listings": "tests.cluster.routing.listings",
-        "waves": "tests.replica.waves",
+        "waves": "tests.latency.waves",
         "data": "tests.simulation.data",
         "search": "tests.search.simulation",
         "upgrades": "tests.simulation.upgrades",

@@ -60,7 +60,8 @@ MODULES = {
     "replica/apply/": ("effects_log", "poison_entries", "replay", "speculation", "transaction"),
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
-        *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing", "writes"),
+        *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
+        *("wave_timing", "writes"),
     ),
     "replica/protocol/": ("codec", "forward"),
     "scripts/": (

@@ -46,13 +46,15 @@ class Message:
       (`hint_index`, `hint_term`) is the last entry that could match.
     - HEARTBEAT: `context` is the read round; `index` is 1 if that round may extend the lease.
     - HEARTBEAT_REPLY: `context` is the acknowledged round; `hint_index` is an entry that the
-      follower refuses to apply (`replica/apply/poison_entries.py`).
+      follower refuses to apply (`replica/apply/poison_entries.py`); `index` is its last entry,
+      if that is not synced yet.
     - TIMEOUT_NOW: the follower campaigns once its log ends at `index`. With `reject`, the follower
       declines the transfer.
     - READ: a follower's ReadIndex request, numbered by `context`.
     - COMMITTED: answers READ with the read index in `index` and the same `context`. With `context`
-      0 it only reports that an entry awaited by the follower is committed. `hint_index` is the
-      highest index that is durable on all members.
+      0 it is only a commit notice. `log_term` is the leader's commit index, and `commit` the part
+      of it that the follower has acknowledged. `hint_term` is the index for which the leader
+      vouches, and `hint_index` the highest that is durable on all members.
     """
 
     __slots__ = (

@@ -1,9 +1,9 @@
 """The leader's replication progress for one follower, with flow control for pipelined appends."""
 
+from bisect import bisect_right, insort
 from typing import Final
 
-IN_FLIGHT_MESSAGES_MAX: Final = 64
-IN_FLIGHT_BYTES_MAX: Final = 4 << 20
+IN_FLIGHT_BYTES_MAX: Final = 4 << 20  # of the follower's memory, for entries that it has not synced
 STALLED_AFTER_TICKS: Final = 3
 
 
@@ -18,8 +18,11 @@ class Progress:
         self.peer = peer
         self.match = 0
         self.next = next_index
-        self.commit_sent = 0  # the last commit index sent to the follower
-        self.awaits = 0  # an entry whose commit the follower's clients wait for
+        self.is_quorum = False  # together with the leader
+        self.commit_sent = 0  # the last commit index sent to the follower, at most `match`
+        self.commit_appended = 0  # the last one that an append has told it
+        self.vouched = 0  # the last index for which the leader has vouched to it
+        self.awaited: list[int] = []  # entries whose commit its clients wait for, ascending
         self.probing = True
         self.probe_sent = False
         self.needs_snapshot = False
@@ -43,10 +46,7 @@ class Progress:
             return False
         if self.probing:
             return not self.probe_sent
-        return (
-            len(self._in_flight) < IN_FLIGHT_MESSAGES_MAX
-            and self._in_flight_bytes < IN_FLIGHT_BYTES_MAX
-        )
+        return self._in_flight_bytes < IN_FLIGHT_BYTES_MAX
 
     def sent(self, last_index: int, size: int) -> None:
         """Account for an append that ends at `last_index`."""
@@ -72,6 +72,31 @@ class Progress:
         self.match = index
         return True
 
+    def received(self, index: int) -> None:
+        """Handle a report that entries up to `index` wait for the follower's disk, and are not lost."""
+        if index > self.match and not self.probing:
+            self._ticks_without_ack = 0
+
+    def add_awaited(self, index: int) -> None:
+        """Record that clients of the follower wait for the commit of an entry."""
+        if not self.awaited or index > self.awaited[-1]:
+            self.awaited.append(index)
+        elif not self.awaits_between(index - 1, index):
+            insort(self.awaited, index)
+
+    def awaits_between(self, after: int, last: int) -> bool:
+        """Return whether an awaited entry is after `after`, and not after `last`."""
+        if not self.awaited or after >= min(last, self.awaited[-1]):
+            return False
+        return self.awaited[bisect_right(self.awaited, after)] <= last
+
+    def needs_notice(self, commit_index: int) -> bool:
+        """Forget the awaited entries up to an index; return whether their commit is news to it."""
+        index = 0
+        while self.awaited and self.awaited[0] <= commit_index:
+            index = self.awaited.pop(0)
+        return index > max(self.commit_appended, min(self.vouched, self.match))
+
     def probe(self, next_index: int) -> None:
         """Stop pipelining, and probe for the index at which the follower's log matches."""
         self.probing = True
@@ -79,7 +104,7 @@ class Progress:
         self.next = max(next_index, self.match + 1)
         self._in_flight.clear()
         self._in_flight_bytes = 0
-        self._ticks_without_ack = 0
+        self._ticks_without_ack = self.commit_appended = self.vouched = 0
 
     def tick(self) -> bool:
         """Advance one tick; return whether unacknowledged appends timed out and must be resent."""

@@ -10,7 +10,7 @@ from typing import Final
 from respkv.clock import Rng
 from respkv.consensus.configuration import Configuration, ConfigurationHistory
 from respkv.consensus.election_timer import ElectionTimer
-from respkv.consensus.entry_log import EntryLog
+from respkv.consensus.entry_log import ENTRY_OVERHEAD_BYTES, EntryLog
 from respkv.consensus.followers import Followers
 from respkv.consensus.messages import (
     APPEND,
@@ -32,7 +32,7 @@ from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
 from respkv.entry import COMMANDS, CONFIGURATION, NOOP, VOID, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation, NotLeader, NotReady
-from respkv.semantics import SEMANTICS
+from respkv.semantics import COMMIT_NOTICE_SEMANTICS, SEMANTICS
 
 FOLLOWER: Final = 0
 PRE_CANDIDATE: Final = 1
@@ -89,6 +89,8 @@ class Raft:
         self._recycled: Ready | None = None
         self._protected_index = 0  # known to have been committed before the last restart
         self._persisted_index = self.log.last_index
+        # The leader has said that this index is on its disk: a follower that has it too commits it.
+        self._vouched = 0
         self._transfer_to = 0  # the target of a pending leadership transfer
         self._transfer_ticks = 0
         # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
@@ -140,6 +142,11 @@ class Raft:
     def stored_commit_index(self) -> int:
         """Index of the last entry that is both committed and in this member's log on disk."""
         return min(self.commit_index, self._persisted_index)
+
+    @property
+    def commit_bound(self) -> int:
+        """On a leader: the highest index that any member may have committed, and acknowledged."""
+        return max(self.commit_index, self._vouched)
 
     @property
     def persisted_index(self) -> int:
@@ -315,15 +322,15 @@ class Raft:
             raise NotReady
         entry = self._append_own(time_ms, payload, kind)
         if for_follower and for_follower in self._followers.progress:
-            self._followers.progress[for_follower].awaits = entry.index
+            self._followers.progress[for_follower].add_awaited(entry.index)
         return entry
 
     def broadcast_commit(self) -> None:
-        """Send the commit index to each follower once it has that entry, not with a heartbeat."""
-        if self.role == LEADER:
-            for peer, progress in self._followers.progress.items():
-                progress.awaits = max(progress.awaits, self.commit_index)
-                self._notify_commit(peer, progress)
+        """Send the commit index to each follower now, not with the next heartbeat."""
+        for progress in self._followers.all:
+            if progress.commit_sent < self.commit_index:
+                progress.add_awaited(self.commit_index)
+                self._notify_awaited(progress)
 
     def void(self, index: int) -> None:
         """Append a VOID entry: no member may apply the entry at `index`."""
@@ -371,10 +378,10 @@ class Raft:
         progress = self._followers.progress.get(message.sender)
         if progress is None or self.term_at(self.commit_index) != self.term:
             return  # the follower retries
-        if self._has_quorum({self.node_id: True, message.sender: True}):
-            self._send_committed(message.sender, progress, self.commit_index, message.context)
+        if progress.is_quorum:
+            self._send_committed(progress, self.commit_bound, message.context)
             return
-        number = self.read_rounds.begin(self.commit_index, 0)
+        number = self.read_rounds.begin(self.commit_bound, 0)
         self._follower_reads[number] = (message.sender, message.context)
         self._send_heartbeats()
 
@@ -393,7 +400,7 @@ class Raft:
             raise NotLeader(self.leader_id)
         if self.term_at(self.commit_index) != self.term:
             raise NotReady
-        number = self.read_rounds.begin(self.commit_index, now_ms)
+        number = self.read_rounds.begin(self.commit_bound, now_ms)
         if not is_coalesced:
             self._send_heartbeats()
         self._confirm_rounds()
@@ -402,16 +409,20 @@ class Raft:
     def persisted(self, term: int, index: int) -> bool:
         """Record that the local log is durable up to (term, index), unless that entry was replaced.
 
-        Return whether the commit index has advanced as a result.
+        Return whether the commit index has advanced as a result, or there are messages to send.
         """
         if self.log.term_at(index) != term or index <= self._persisted_index:
             return False
         self._persisted_index = index
-        if self.role != LEADER:
-            return False
         commit_index = self.commit_index
+        if self.role != LEADER:
+            self._commit_vouched()
+            return self.commit_index != commit_index
         self._advance_commit()
-        return self.commit_index != commit_index
+        for progress in self._followers.all:
+            if progress.awaited:
+                self._notify_awaited(progress)
+        return self.commit_index != commit_index or self.has_messages()
 
     def compact(self, index: int) -> None:
         """Discard the entries up to `index`, which a snapshot or the applied state covers."""
@@ -471,6 +482,8 @@ class Raft:
         if self.role == LEADER:
             for progress in self._followers.all:
                 self._send_appends(progress.peer, progress)
+                if progress.awaited:
+                    self._notify_awaited(progress)
             if self._transfer_to:
                 self._advance_transfer()
         ready = self._ready
@@ -560,6 +573,8 @@ class Raft:
             # voter with the current one, and could elect another leader.
             self.read_rounds.lease_from_ms = 0
             self._followers.configure(configuration, self.log.last_index + 1)
+            for peer, progress in self._followers.progress.items():
+                progress.is_quorum = self._has_quorum({self.node_id: True, peer: True})
 
     def restore_after_removal(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         """Restore the term, vote and last entry that this member had when it was removed."""
@@ -594,6 +609,7 @@ class Raft:
             self._send(
                 HEARTBEAT_REPLY,
                 message.sender,
+                index=self._unsynced_index(),
                 hint_index=self.halted_before,
                 context=message.context,
             )
@@ -617,11 +633,7 @@ class Raft:
         elif kind == READ and self.role == LEADER:
             self._handle_read(message)
         elif kind == COMMITTED:
-            self._follow(message.sender)
-            self._commit_to(min(message.commit, self.log.last_index))
-            self.durable_on_all = message.hint_index
-            if message.context:
-                self._ready.reads.append((message.context, message.index))
+            self._handle_committed(message)
 
     def _campaign_if_requested(self) -> None:
         """Campaign for a leadership transfer once the leader's entire log has arrived.
@@ -685,6 +697,7 @@ class Raft:
             self._ready.hard_state = (self.term, self.vote)
         self.role = FOLLOWER
         self.leader_id = leader_id
+        self._vouched = 0
         self._followers.clear()
         self.read_rounds.end_term()
         self._follower_reads.clear()
@@ -714,6 +727,7 @@ class Raft:
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
+        self._vouched = 0
         self.vote = self.node_id
         self.elections_started += 1
         self._ready.hard_state = (self.term, self.vote)
@@ -875,7 +889,9 @@ class Raft:
                 entries=entries if count == len(entries) else entries[:count],
             )
         )
-        progress.sent(previous + count, size)
+        progress.sent(previous + count, size + count * ENTRY_OVERHEAD_BYTES)
+        if not progress.probing:
+            progress.commit_appended = min(self.commit_index, previous + count)
         return count
 
     def _follow(self, leader_id: int) -> None:
@@ -939,6 +955,11 @@ class Raft:
     def _reply_append(self, leader_id: int, index: int) -> None:
         self._send(APPEND_REPLY, leader_id, index=index, after_sync=True)
 
+    def _unsynced_index(self) -> int:
+        """Return the last index if that entry is the leader's and waits for the disk, or else 0."""
+        is_waiting = self._persisted_index < self.log.last_index and self.log.last_term == self.term
+        return self.log.last_index if is_waiting else 0
+
     def _reject_append(self, message: Message) -> None:
         """Reject with a hint of the last entry that could match, to skip terms (paper 5.3, end)."""
         hint_index = min(message.index, self.log.last_index)
@@ -964,7 +985,7 @@ class Raft:
             if message.index <= self.log.last_index and progress.matched(message.index):
                 if message.index > self.commit_index:
                     self._advance_commit()
-                self._notify_commit(message.sender, progress)
+                self._notify_first_commit(progress)
             return
         stale = message.index <= progress.match or (
             progress.probing and message.index != progress.next - 1
@@ -982,46 +1003,85 @@ class Raft:
         if index > self.commit_index and self.log.term_at(index) == self.term:
             self._commit_to(index)
             for progress in self._followers.all:
-                self._notify_commit(progress.peer, progress)
+                self._notify_first_commit(progress)
             if not self._is_voter and self.configuration_is_committed:
+                for progress in self._followers.all:
+                    self._notify_awaited(progress)
                 self._become_follower(self.term, 0)  # this leader has been removed (thesis 4.2.2)
 
-    def _notify_commit(self, peer: int, progress: Progress) -> None:
-        """Notify a follower as soon as an entry that its clients wait for is committed.
+    def _commit_to(self, index: int) -> None:
+        if index > self.commit_index:
+            self.commit_index = index
 
-        The previous leader's clients wait for the first entry of this term, which decides the
-        outcome of their last commands.
-        """
-        known = min(progress.match, self.commit_index)
-        if progress.commit_sent < self._first_of_term <= known:
-            self._send_heartbeat(peer, progress)
-        elif progress.commit_sent < progress.awaits <= known:
-            self._send_committed(peer, progress)
+    # --- commit notices (DESIGN.md) -----------------------------------------------------------
 
-    def _send_committed(
-        self, peer: int, progress: Progress, read_index: int = 0, context: int = 0
-    ) -> None:
+    def _notify_first_commit(self, progress: Progress) -> None:
+        """The previous leader's clients wait for this entry, which decides their last commands."""
+        if progress.commit_sent < self._first_of_term <= min(progress.match, self.commit_index):
+            self._send_heartbeat(progress.peer, progress)
+
+    def _notify_awaited(self, progress: Progress) -> None:
+        """Tell a follower that an entry which it awaits is committed, or is on the leader's disk."""
+        has_news = progress.needs_notice(self._commit_for(progress))
+        settled = max(progress.vouched, self.commit_index)
+        if progress.awaits_between(settled, self._persisted_index) and self._may_vouch(progress):
+            self._vouched, has_news = self._persisted_index, True
+        if has_news:
+            self._send_committed(progress)
+
+    def _commit_for(self, progress: Progress) -> int:
+        """Return the commit index up to which a follower can use a notice that is sent now."""
+        if progress.probing or self.semantics < COMMIT_NOTICE_SEMANTICS:
+            return min(self.commit_index, progress.match)
+        return min(self.commit_index, progress.next - 1)
+
+    def _may_vouch(self, progress: Progress) -> bool:
+        """A leader with a lease does not vouch, as its reads would wait for its own commit."""
+        return (
+            progress.is_quorum
+            and self.configuration_is_committed
+            and self.semantics >= COMMIT_NOTICE_SEMANTICS
+            and not self.offers_lease
+        )
+
+    def _send_committed(self, progress: Progress, read_index: int = 0, context: int = 0) -> None:
         progress.commit_sent = min(progress.match, self.commit_index)
-        progress.awaits = max(progress.awaits, read_index)  # the follower may not have it yet
+        vouched = progress.vouched = self._vouched if self._may_vouch(progress) else 0
+        if read_index > self._commit_for(progress):
+            progress.add_awaited(read_index)
         self._ready.messages.append(
             Message(
                 COMMITTED,
                 self.node_id,
-                peer,
+                progress.peer,
                 self.term,
                 index=read_index,
+                log_term=self.commit_index,
                 commit=progress.commit_sent,
                 hint_index=min([self._persisted_index, *self._matches()]),
+                hint_term=vouched,
                 context=context,
             )
         )
 
     def _matches(self) -> list[int]:
-        return [progress.match for progress in self._followers.progress.values()]
+        return [progress.match for progress in self._followers.all]
 
-    def _commit_to(self, index: int) -> None:
-        if index > self.commit_index:
-            self.commit_index = index
+    def _handle_committed(self, message: Message) -> None:
+        self._follow(message.sender)
+        # A log that ends with an entry of this leader is a prefix of the leader's log.
+        commit = message.log_term if self.log.last_term == self.term else 0
+        self._commit_to(min(max(commit, message.commit), self.log.last_index))
+        self._vouched = max(self._vouched, message.hint_term)
+        self._commit_vouched()
+        self.durable_on_all = message.hint_index
+        if message.context:
+            self._ready.reads.append((message.context, message.index))
+
+    def _commit_vouched(self) -> None:
+        """Commit what is durable both here and on the leader, if it is of the leader's term."""
+        if self._vouched > self.commit_index:
+            self.learn_committed(self.term, min(self._vouched, self._persisted_index))
 
     # --- heartbeats and reads (thesis 6.4) ----------------------------------------------------
 
@@ -1098,6 +1158,7 @@ class Raft:
         if self.role != LEADER or progress is None:
             return
         progress.mark_active()
+        progress.received(message.index)
         progress.halted_before = message.hint_index
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
@@ -1133,4 +1194,4 @@ class Raft:
             if not peer:
                 self._ready.reads.append((number, read_index))
             elif peer in self._followers.progress:
-                self._send_committed(peer, self._followers.progress[peer], read_index, context)
+                self._send_committed(self._followers.progress[peer], read_index, context)

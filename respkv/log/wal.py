@@ -265,6 +265,11 @@ class Wal:
         is_full = self._offset + self._batch_bytes() > self._file_bytes
         return is_full and self.durable_lsn < self.next_lsn - 1
 
+    @property
+    def added_bytes(self) -> int:
+        """The size of the records that the next `write` will write."""
+        return self._records_bytes
+
     def _batch_bytes(self) -> int:
         return _BATCH_OVERHEAD + self._records_bytes
 

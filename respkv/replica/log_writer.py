@@ -5,6 +5,7 @@ A sync costs about the same for 1 command as for 1,000, so throughput grows with
 """
 
 from collections.abc import Callable
+from typing import Final
 
 from respkv.consensus.messages import Message
 from respkv.consensus.ready import Ready
@@ -12,6 +13,9 @@ from respkv.entry import Entry
 from respkv.log.spares import DiskFull
 from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
+
+PACE_US: Final = 500  # the least time between two batches that are proposed during one sync
+ADDED_BYTES_MAX: Final = 8 << 20  # with so much waiting for the disk, proposals wait for it too
 
 
 class LogClient:
@@ -68,6 +72,9 @@ class LogWriter:
         self.unawaited_lsn = 0  # the last batch that counted as durable without a sync
         self._touched: list[LogClient] = []
         self._touched_when_synced: list[LogClient] = []
+        self._touched_soon: list[LogClient] = []
+        self._proposed_us = 0  # when the sync in flight began, or a replica last proposed during it
+        self._is_paced_turn = False  # replicas may propose in this turn, despite that sync
         self._due: list[LogClient] = []
         self._collected = _Written()
         self._spare = _Written()  # empty, unless it is in flight
@@ -86,11 +93,6 @@ class LogWriter:
         """Whether nothing waits to be written or synced."""
         return self._in_flight is None and not (self._has_records or self._touched or self._due)
 
-    @property
-    def syncing(self) -> bool:
-        """Whether a batch is being synced, so that records added now wait for the next batch."""
-        return self._in_flight is not None
-
     def call_when_written(self, call: Callable[[], None]) -> None:
         """Call `call` once all records added so far are written, though not necessarily synced."""
         if self._has_records:
@@ -106,10 +108,38 @@ class LogWriter:
                 self._runtime.request_end_of_turn()
             self._touched.append(replica)
 
-    def touch_when_synced(self, replica: LogClient) -> None:
-        """Schedule `replica.flush()` for when the sync in flight completes."""
+    def touch_soon(self, replica: LogClient) -> None:
+        """Schedule `replica.flush()` within a millisecond."""
+        if not self._touched_soon:
+            self._runtime.call_later(0.001, self._touch_waiting)
+        if replica not in self._touched_soon:
+            self._touched_soon.append(replica)
+
+    def _touch_waiting(self) -> None:
+        waiting, self._touched_soon = self._touched_soon, []
+        for replica in waiting:
+            self.touch(replica)
+
+    def postpones(self, replica: LogClient, has_followers: bool) -> bool:
+        """Return whether a proposal waits for the sync in flight; if so, the replica is touched later.
+
+        Followers can commit without this disk, so with them a proposal waits only for `PACE_US`. A
+        quick sync ends before then, and all that arrives during it shares one entry.
+        """
+        if self._in_flight is None:
+            return False
+        if has_followers and self._wal.added_bytes < ADDED_BYTES_MAX:
+            if self._is_paced_turn or self._runtime.monotonic_us() - self._proposed_us >= PACE_US:
+                return False
+            self.touch_soon(replica)
         if replica not in self._touched_when_synced:
             self._touched_when_synced.append(replica)
+        return True
+
+    def note_proposal(self) -> None:
+        """Note that a replica proposes. During a sync, those of the same turn may do so too."""
+        if self._in_flight is not None and not self._is_paced_turn:
+            self._is_paced_turn, self._proposed_us = True, self._runtime.monotonic_us()
 
     def add(self, replica: LogClient, ready: Ready) -> None:
         """Add a replica's hard state and entries to the batch, with the messages that await it."""
@@ -166,7 +196,7 @@ class LogWriter:
         Follow-up work (the next expiry sweep, more of a long recovery) waits for the next turn, so
         that clients are served in between.
         """
-        self._in_turn = True
+        self._in_turn, self._is_paced_turn = True, False
         touched, self._touched = self._touched, []
         for replica in touched:
             replica.is_touched = False
@@ -238,7 +268,7 @@ class LogWriter:
                 call()
         if self.wait_for_sync:
             self.syncing_lsn = written.lsn
-            self._in_flight = written
+            self._in_flight, self._proposed_us = written, self._runtime.monotonic_us()
             self._runtime.start_sync(written.lsn)
         else:
             self.unawaited_lsn = written.lsn

@@ -40,6 +40,7 @@ from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.routing import ROUTED
+from respkv.replica.core.wave_timing import WaveTiming
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.prefetch import CommandProbe, PrefetchWait, look_ahead, probe_entry
@@ -51,7 +52,7 @@ from respkv.wire.run import Argv, Run, encode_command
 
 logger = logging.getLogger("respkv")
 
-WAVE_MS_MAX: Final = 20  # a wave runs within one turn, and takes no further batch after this
+DELAYED_MESSAGES_MAX: Final = 64  # while a script runs; older ones are dropped
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
 APPLIED_BYTES_MAX: Final = 16 << 10  # of entries that a sole voter keeps in memory
@@ -87,7 +88,8 @@ class Replica(WritePath):
         self._probed_index = 0  # the entries up to here need no further probe
         self._entry_wait = PrefetchWait(runtime)
         self._script_wait = PrefetchWait(runtime)
-        self._wave_ends_ms = 0  # while `_propose_batch` may add batches to a wave; otherwise 0
+        self._wave_timing = WaveTiming(runtime)
+        self._delayed: list[Message] = []  # by a running script
         self.poison = PoisonEntries(partition, raft)
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
@@ -100,8 +102,11 @@ class Replica(WritePath):
 
     def step(self, message: Message) -> None:
         """Handle one Raft message from a peer."""
-        if self.is_script_running():
-            return  # drop the message: the running batch has reserved the next log index
+        if self.is_script_running():  # its batch has reserved the next log index
+            if message.term == self.raft.term:
+                self._delayed.append(message)
+                del self._delayed[:-DELAYED_MESSAGES_MAX]
+            return
         try:
             self.raft.step(message)
         except InvariantViolation as violation:  # otherwise only the peer connection would close
@@ -140,6 +145,8 @@ class Replica(WritePath):
         """Before the turn's write: propose its batch, and start its ReadIndex round."""
         if self.is_script_running():
             return  # `flush` is called again when the script has finished
+        while self._delayed:
+            self.step(self._delayed.pop(0))
         self._handle_new_term()
         self._propose_unless_busy()
         self._start_round()
@@ -190,15 +197,29 @@ class Replica(WritePath):
             self._report_leader()
 
     def _propose_unless_busy(self) -> None:
-        """Group commit: all that arrives while earlier batches are in flight shares one entry."""
+        """Group commit: all that arrives while a batch cannot proceed shares one entry."""
+        if not self._has_waiting():
+            return
         if self._forwarder is not None and self.raft.role != LEADER:
-            if not (self._forwarder.window.is_full and self.raft.leader_id):
+            if not self.raft.leader_id or self._forwarder.has_room(self):
                 self._propose_batch()
-        elif self.log_writer.syncing:
-            if self.proposals.current.items or self.proposals.has_unproposed or self._has_arrived():
-                self.log_writer.touch_when_synced(self)
-        else:
+        elif self._forwarder is not None and self.state.wave:
+            self._continue_wave()
+        elif not self._postpones_proposal():
+            self.log_writer.note_proposal()
             self._propose_batch()
+
+    def _postpones_proposal(self) -> bool:
+        """Return whether to wait for more commands; if so, another `flush` is scheduled."""
+        if self._wave_timing.is_paused():
+            self.log_writer.touch_soon(self)
+            return True
+        return self.log_writer.postpones(self, not self.is_sole_voter)
+
+    def _has_waiting(self) -> bool:
+        """Return whether commands wait to be proposed or forwarded."""
+        proposals = self.proposals
+        return len(proposals.current.items) > 0 or proposals.has_unproposed or self._has_arrived()
 
     def _advance_state(self) -> None:
         if self.raft.stored_commit_index > self.poison.committed_index:
@@ -227,17 +248,13 @@ class Replica(WritePath):
             self._expirer.announce(self)
 
     def _continue_proposing(self) -> None:
-        has_waiting = self.proposals.has_unproposed or len(self.proposals.current.items) > 0
-        if has_waiting and self._may_speculate():
-            if self.log_writer.syncing:  # perhaps since `flush`, and for another partition
-                self.log_writer.touch_when_synced(self)
-            else:
+        if not self._has_waiting():
+            return
+        if self._may_speculate():
+            if not self._postpones_proposal():
                 self.log_writer.touch(self)
-        if (
-            self._forwarder is not None
-            and not self._forwarder.window.is_full
-            and self.leading_term == 0
-            and (self.proposals.current.items or self.proposals.has_unproposed)
+        elif (
+            self._forwarder is not None and not self.leading_term and self._forwarder.has_room(self)
         ):
             self._propose_batch()  # commands that arrived while the window was full
 
@@ -413,21 +430,41 @@ class Replica(WritePath):
     def _propose_batch(self) -> None:
         if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted
+        timing = self._wave_timing
         if self._forwarder is not None and self._may_speculate() and self._has_waiting_scripts():
-            self._wave_ends_ms = self.runtime.monotonic_ms() + WAVE_MS_MAX
+            timing.begin_growth(self.state.wave)
         if self.proposals.has_unproposed and not self.redirects:
             if self.leading_term == 0:
                 self.proposals.split_mixed()
             waiting = self.proposals.unproposed()
             # `all` stops at the first batch that still has to wait.
             self.proposals.has_unproposed = not all(map(self._propose, waiting))
-        keeps_collecting = self._awaits_speculation()
-        if self._forwarder is not None and self._forwarder.arrived:
-            self._forwarder.queue_arrived(self)
-        if self.proposals.current.items and not keeps_collecting:
+        if self.proposals.current.items and (timing.is_growing or not self._awaits_speculation()):
             self._seal_batch(in_flush=True)
             self.resolve_unproposed()
-        self._wave_ends_ms = 0
+        if self._forwarder is not None and self._forwarder.arrived:
+            self._forwarder.queue_arrived(self)
+        if timing.is_growing:
+            has_rest = self.proposals.has_unproposed
+            timing.batches_left = len(self.proposals.unproposed()) if has_rest else 0
+            self._end_growth(0)
+
+    def _continue_wave(self) -> None:
+        """Run more of the batches that waited when the wave began; later ones wait for its commit."""
+        timing, length = self._wave_timing, len(self.state.wave)
+        if not timing.batches_left or self.redirects:
+            return
+        timing.begin_growth(self.state.wave)
+        for batch in self.proposals.unproposed()[: timing.batches_left]:
+            if not (self._may_speculate() and self._propose(batch)):
+                break
+        timing.batches_left = max(timing.batches_left - max(len(self.state.wave) - length, 0), 0)
+        self._end_growth(length)
+
+    def _end_growth(self, length_before: int) -> None:
+        self._wave_timing.is_growing = False
+        if self._wave_timing.batches_left and len(self.state.wave) > length_before:
+            self.log_writer.touch(self)
 
     def _has_waiting_scripts(self) -> bool:
         proposals = self.proposals
@@ -475,8 +512,8 @@ class Replica(WritePath):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
-        if self._wave_ends_ms and self.runtime.monotonic_ms() > self._wave_ends_ms:
-            self._wave_ends_ms = 0
+        if self.state.wave and self._wave_timing.is_turn_over():
+            return False
         joins_wave = self._joins_wave(batch)
         if joins_wave and batch.origin is None:
             batch.is_speculative = True
@@ -554,7 +591,7 @@ class Replica(WritePath):
         """Return whether a batch may run now: the whole log is applied, or in the growing wave."""
         return (
             self.raft.role == LEADER
-            and (not self.is_ahead or (self._wave_ends_ms > 0 and not self.state.is_lost))
+            and (not self.is_ahead or (self._wave_timing.is_growing and not self.state.is_lost))
             and self.log_clock.is_set
             and not self.raft.is_transferring
             and self.applied_index + len(self.state.wave) == self.raft.last_index
@@ -564,7 +601,7 @@ class Replica(WritePath):
     def _joins_wave(self, batch: Batch) -> bool:
         """Return whether a batch without scripts runs now, so that scripts behind it can too."""
         return (
-            self._wave_ends_ms > 0
+            self._wave_timing.is_growing
             and not (batch.is_speculative or batch.is_alone)
             and batch.payload_bytes <= ENTRY_BYTES_MAX
             and self._may_speculate()
@@ -619,8 +656,14 @@ class Replica(WritePath):
 
     def _apply_committed(self) -> None:
         last = self.state.speculation
-        if last is not None and last.index > self.raft.commit_index:
-            return  # replies and hooks would see the writes of the wave's uncommitted entries
+        if last is not None:
+            if last.index > self.raft.commit_index:
+                return  # replies and hooks would see the writes of the wave's uncommitted entries
+            if not self.is_sole_voter:
+                is_shared = (
+                    len(self.state.wave) > 1 or len(last.outcomes) > 1 or self._has_waiting()
+                )
+                self._wave_timing.committed(self._executor.proposed_us, is_shared)
         applied_commands = 0
         while self.applied_index < self.raft.commit_index:
             if self.state.is_lost or self.awaits_record:

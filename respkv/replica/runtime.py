@@ -41,6 +41,14 @@ class Runtime(Clock):
     has_readers: bool = False  # this turn has clients that need not wait for its sync
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
 
+    def monotonic_us(self) -> int:
+        """Like `monotonic_ms`, in microseconds."""
+        raise NotImplementedError
+
+    def call_later(self, seconds: float, call: Callable[[], object]) -> object:
+        """Schedule a call; timers have a resolution of a millisecond."""
+        raise NotImplementedError
+
     def request_end_of_turn(self) -> None:
         """Call `LogWriter.end_turn()` once all input of this turn has been handled."""
         raise NotImplementedError

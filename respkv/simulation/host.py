@@ -183,6 +183,10 @@ class Host(Runtime):
         """Return the monotonic clock, which drifts slightly."""
         return self.world.now * self.speed_per_mille // (1000 * MILLISECOND)
 
+    def monotonic_us(self) -> int:
+        """Like `monotonic_ms`, in microseconds."""
+        return self.world.now * self.speed_per_mille // 1000
+
     def request_end_of_turn(self) -> None:
         """Schedule the end of the turn after the other events of this instant."""
         if not self._turn_requested:

@@ -2,8 +2,9 @@
 
 import pytest
 
+from respkv.consensus.entry_log import ENTRY_OVERHEAD_BYTES
 from respkv.consensus.messages import APPEND, APPEND_REPLY, VOTE, VOTE_REPLY
-from respkv.consensus.progress import IN_FLIGHT_MESSAGES_MAX, STALLED_AFTER_TICKS
+from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
 from respkv.consensus.raft import APPEND_BYTES_MAX, APPEND_ENTRIES_MAX
 from tests.consensus.group import Group
 
@@ -88,12 +89,14 @@ def test_a_late_acknowledgement_does_not_end_probing_of_a_restarted_follower() -
 
 
 def test_appends_in_flight_are_bounded() -> None:
-    """Thesis 10.2.2 leaves flow control to the implementation: here messages and bytes."""
+    """Thesis 10.2.2 leaves flow control to the implementation: here the follower's memory."""
     group = led()
-    append_at_a_time(group, 2 * IN_FLIGHT_MESSAGES_MAX)
-    assert len(group._matching(APPEND, 1, 2)) == IN_FLIGHT_MESSAGES_MAX
+    for _ in range(128):
+        group.propose(1, bytes(IN_FLIGHT_BYTES_MAX // 64 - ENTRY_OVERHEAD_BYTES))
+        group.collect()
+    assert len(group._matching(APPEND, 1, 2)) == 64
     group.settle()
-    assert group[1].commit_index == 1 + 2 * IN_FLIGHT_MESSAGES_MAX
+    assert group[1].commit_index == 1 + 128
 
 
 def test_an_append_is_bounded_in_entries_and_bytes() -> None:

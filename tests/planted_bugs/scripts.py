@@ -68,13 +68,13 @@ BUGS = [
         "wave loses the calls that it has unblocked",
         "replica/apply/speculation.py",
         [("keyspace.blocked.answered.extend(self._unblocked)", "pass")],
-        test="tests/replica/test_waves.py::test_a_call_blocks_and_is_served_within_a_wave",
+        test="tests/latency/test_waves.py::test_a_call_blocks_and_is_served_within_a_wave",
     ),
     PlantedBug(
         "each forwarded script takes a commit",
         "replica/replica.py",
         [("self.runtime.monotonic_ms() + WAVE_MS_MAX", "0")],
-        test="tests/replica/test_waves.py::test_scripts_from_all_nodes_queue_for_at_most_one_commit",
+        test="tests/latency/test_waves.py::test_scripts_from_all_nodes_queue_for_at_most_one_commit",
     ),
     PlantedBug(
         "script effects logged without MULTI",

@@ -73,6 +73,10 @@ class OneVoter(Clock):
         """Return the monotonic clock, which advances with `tick`."""
         return self.now
 
+    def monotonic_us(self) -> int:
+        """Like `monotonic_ms`, in microseconds."""
+        return 1000 * self.now
+
     def send(self, message: Any) -> None:
         """Drop the message."""
 

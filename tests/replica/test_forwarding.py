@@ -18,7 +18,7 @@ from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.protocol.forward import (
     RESENT_AFTER_TICKS,
-    UNANSWERED_MAX,
+    UNPACED_MAX,
     Forward,
     Origin,
     with_origin,
@@ -196,7 +196,7 @@ def test_batches_count_from_one_after_a_snapshot_of_a_later_term() -> None:
 def test_the_leader_does_not_wait_for_batches_abandoned_for_a_snapshot() -> None:
     node = Follower()
     lost, client = RecordingClient(), RecordingClient()
-    for _ in range(UNANSWERED_MAX):
+    for _ in range(UNPACED_MAX):
         node.write(lost, b"APPEND", b"key", b"lost")
     node.install(20)
     assert lost.closed
@@ -205,7 +205,7 @@ def test_the_leader_does_not_wait_for_batches_abandoned_for_a_snapshot() -> None
     for _ in range(RESENT_AFTER_TICKS):
         node.tick()
     batches = node.forwarded()
-    assert numbers(batches) == list(range(1, UNANSWERED_MAX + 2))
+    assert numbers(batches) == list(range(1, UNPACED_MAX + 2))
     node.append(*batches)
     assert client.replies == [b":3\r\n"]
 

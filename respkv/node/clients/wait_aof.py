@@ -116,17 +116,36 @@ class FsyncWait:
         self._asked: set[int] = set()  # the peers whose reply is outstanding
         self._is_due = True
         self._retry_seconds = RETRY_SECONDS_MIN
-        # A node applies only entries that it has persisted, so no index needs a check here.
-        self._is_local = checks.is_synced()
-        if not self._is_local and any(self._wanted):
-            checks.sync(self._synced)
+        self._written = written
+        self._is_local = self._awaits_disk = False
 
     def progress(self) -> tuple[Reply, bool]:
         """Return the reply so far, and whether it is enough; if not, ask the peers when due."""
+        if not (self._is_local or self._awaits_disk):
+            self._check_local()
         local, replicas = int(self._is_local), min(map(len, self._holders.values()))
         if replicas < self._wanted[1] and self._is_due:
             self._ask_peers()
         return [local, replicas], local >= self._wanted[0] and replicas >= self._wanted[1]
+
+    def _check_local(self) -> None:
+        """A write may be answered before this node has it on disk, if a quorum of others has."""
+        checks = self._checks
+        is_persisted = all(
+            each.raft.persisted_index >= self._written.get(each.partition, 0)
+            for each in checks.replicas()
+        )
+        self._is_local = is_persisted and checks.is_synced()
+        if not self._is_local and any(self._wanted):
+            self._awaits_disk = True
+            if is_persisted:
+                checks.sync(self._synced)
+            else:
+                checks.loop.call_later(POLL_SECONDS, self._check_again)
+
+    def _check_again(self) -> None:
+        self._awaits_disk = False
+        self._changed()
 
     def _ask_peers(self) -> None:
         self._is_due = False

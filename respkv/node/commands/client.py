@@ -185,7 +185,11 @@ declare_help("CLIENT", flags=CONNECTION, group="connection")
 def _waitaof_in_transaction(session: Connection, argv: Argv) -> Reply:
     """Report at once what is known without asking the peers."""
     parse_waitaof(argv)
-    return [int(session.node.fsync_checks.is_synced() and not session.node.is_ahead()), 0]
+    node = session.node
+    is_persisted = all(
+        each.raft.persisted_index >= each.raft.commit_index for each in node.replicas()
+    )
+    return [int(is_persisted and node.fsync_checks.is_synced() and not node.is_ahead()), 0]
 
 
 @command(arity=4, flags=CONNECTION | BLOCKING, group="generic",

@@ -29,7 +29,8 @@ class MessageInbox:
 
     A message is held in two cases:
 
-    - The replica has yet to apply `index`, the leader's commit index when it ordered the message.
+    - The replica has yet to apply `index`, the last that a node may have acknowledged when the
+      leader ordered the message.
       Keyspace notifications and invalidations of earlier writes then come first. Without either
       nothing waits.
     - Its term is new since the last tick. The previous leader's last messages come over another

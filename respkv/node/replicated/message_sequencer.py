@@ -20,7 +20,7 @@ from respkv.semantics import SESSION_SEMANTICS
 
 # Between nodes, a channel has a prefix. Its first byte is one of these kinds.
 REQUEST: Final = b"r"  # to the leader; the last field is the sender's oldest pending message
-ORDERED: Final = b"o"  # from the leader; the last field is its commit index
+ORDERED: Final = b"o"  # from the leader; the last field is its `Raft.commit_bound`
 UNORDERED: Final = b"u"  # from a node that has waited too long for a leader, to all
 CHANNEL_MARK: Final = b"c"  # these two are the whole prefix before `SESSION_SEMANTICS`
 SHARD_MARK: Final = b"s"
@@ -166,8 +166,9 @@ class MessageSequencer:
             self._transmit(REQUEST, message, self._pending[0][0].number, leader)
 
     def _order(self, message: PubSubMessage) -> None:
-        self._transmit(ORDERED, message, self._raft.commit_index, 0)
-        self._inbox.add(self._raft.term, self._raft.commit_index, message)
+        index = self._raft.commit_bound
+        self._transmit(ORDERED, message, index, 0)
+        self._inbox.add(self._raft.term, index, message)
 
     def send_unordered(self) -> None:
         """Send the pending messages to all nodes, without waiting for a leader."""

@@ -91,6 +91,14 @@ class NodeRuntime(Runtime):
         """Return monotonic milliseconds, including time during which the machine was suspended."""
         return self._clock_ns() // 1_000_000
 
+    def monotonic_us(self) -> int:
+        """Like `monotonic_ms`, in microseconds."""
+        return self._clock_ns() // 1000
+
+    def call_later(self, seconds: float, call: Callable[[], object]) -> object:
+        """Schedule a call on the event loop."""
+        return self._loop.call_later(seconds, call)
+
     def fast_monotonic_ms(self) -> int:
         """Read the monotonic clock once a millisecond; librt's wall clock costs a tenth as much."""
         now = wall_seconds()

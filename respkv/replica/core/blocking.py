@@ -227,6 +227,9 @@ class BlockedClients:
         for call_id, reply in replica.keyspace.blocked.answered:
             call = self._calls.pop(call_id, None)
             if call is None:
+                if replica.leading_term and replica.routing.forwards_writes:
+                    replica.raft.broadcast_commit()  # the call's client waits on a follower
+                    replica.log_writer.touch(replica)
                 continue
             if was_dropped(reply) and not replica.redirects:
                 left_ms = (

@@ -52,6 +52,7 @@ class Executor:
         self.libraries_before_run = Libraries()  # the committed ones, while the keyspace is ahead
         self.settings_before_run = Settings()  # likewise
         self.items_begun = 0  # by `run_items`
+        self.proposed_us = 0  # when the last batch of the wave had run
         self._runtime = runtime
         self._blocked = blocked
         self._running_since_ms = 0  # when the current script of the speculation began
@@ -131,6 +132,7 @@ class Executor:
         with suppress(RecordDamaged):  # the keyspace is lost, and the wave with it
             apply_entry(replica.keyspace, entry, None, None)
         speculation.withhold()
+        self.proposed_us = self._runtime.monotonic_us()
         answer_forward(replica, origin, ENDED)
 
     def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
@@ -200,6 +202,7 @@ class Executor:
                 answer_forward(replica, batch.origin, ENDED)
             return False
         speculation.withhold()
+        self.proposed_us = self._runtime.monotonic_us()
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         if origin is not None:

@@ -11,10 +11,12 @@ from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.batch import QUEUED, SENT, Batch
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.proposal_queue import ProposalQueue
+from respkv.replica.log_writer import PACE_US
 from respkv.replica.protocol.forward import (
     BEGUN,
     LOST_REFUSAL,
     REFUSED,
+    UNPACED_MAX,
     Forward,
     ForwardAnswer,
     ForwardingState,
@@ -34,8 +36,23 @@ class Forwarder:
         self.window = ForwardingState(node, start)
         self.arrived: list[Forward] = []  # followers' batches that are accepted but not queued yet
         self._proposals = proposals
+        self._sent_us = 0
 
     # --- on a follower -----------------------------------------------------------------------
+
+    def has_room(self, replica: ReplicaBase) -> bool:
+        """Return whether to forward another batch now. If not, an answer or a timer comes later.
+
+        A near leader answers before the pace has passed, so that a busy node sends larger batches.
+        """
+        if self.window.unanswered < UNPACED_MAX:
+            return True
+        if self.window.is_full:
+            return False
+        if replica.runtime.monotonic_us() - self._sent_us >= PACE_US:
+            return True
+        replica.log_writer.touch_soon(replica)
+        return False
 
     def forward(self, replica: ReplicaBase, batch: Batch) -> bool:
         """Send a batch to the leader; return False while no leader would accept it."""
@@ -48,6 +65,7 @@ class Forwarder:
         ):
             return False
         batch.mark_sent(raft.term, self.window.next_number())
+        self._sent_us = replica.runtime.monotonic_us()
         self._send(replica, batch)
         return True
 

@@ -60,7 +60,7 @@ class ReadPath(ReplicaBase):
 
         Followers acknowledge forwarded writes and serve reads, even while the leader lags behind.
         """
-        return self.serving and not self.is_ahead and self.applied_index >= self.raft.commit_index
+        return self.serving and not self.is_ahead and self.applied_index >= self.raft.commit_bound
 
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         """Answer a run of a read-only command: linearizable, and after the client's writes."""

@@ -22,7 +22,8 @@ ENDED: Final = 2  # its scripts have finished
 REFUSED: Final = 3  # nothing was executed; the answer carries the error
 
 
-UNANSWERED_MAX: Final = 4  # batches in flight; later commands accumulate in one further batch
+UNPACED_MAX: Final = 4  # batches in flight, beyond which commands accumulate for a while
+UNANSWERED_MAX: Final = 256  # beyond these, they accumulate until an answer comes
 REFUSED_MAX: Final = 10_000  # batches whose refusal is remembered
 RESENT_AFTER_TICKS: Final = 3  # initial retransmission timeout; it doubles with each retry
 RESENT_AFTER_TICKS_MAX: Final = 24  # bounds the wait for writes after a network partition heals

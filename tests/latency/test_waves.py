@@ -7,7 +7,7 @@ import pytest
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.replica.waves import WaveCluster
+from tests.latency.waves import WaveCluster
 from tests.simulation.few_seeds import run_until_exercised
 
 ROUND_TRIP_MS = 40

@@ -1,0 +1,1 @@
+"""Distant nodes and slow disks, in virtual time."""
