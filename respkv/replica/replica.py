@@ -34,10 +34,10 @@ from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
-from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
+from respkv.replica.batch import AWAITED_READ, LOCAL, PROPOSED, REFUSED, SENT, Batch, count_commands
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
-from respkv.replica.core.execution import Executor
+from respkv.replica.core.execution import Executor, may_run_ahead
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.routing import ROUTED
 from respkv.replica.core.wave_timing import WaveTiming
@@ -431,8 +431,8 @@ class Replica(WritePath):
         if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted
         timing = self._wave_timing
-        if self._forwarder is not None and self._may_speculate() and self._has_waiting_scripts():
-            timing.begin_growth(self.state.wave)
+        if self._forwarder is not None and self.leading_term and self._has_waiting_scripts():
+            self._begin_wave()
         if self.proposals.has_unproposed and not self.redirects:
             if self.leading_term == 0:
                 self.proposals.split_mixed()
@@ -448,6 +448,37 @@ class Replica(WritePath):
             has_rest = self.proposals.has_unproposed
             timing.batches_left = len(self.proposals.unproposed()) if has_rest else 0
             self._end_growth(0)
+
+    def _begin_wave(self) -> None:
+        """Let the waiting batches run now, if the whole log is applied or can run ahead."""
+        if self.is_ahead:
+            return
+        if self.applied_index < self.raft.last_index:
+            self._run_proposed_ahead()
+        if self.state.wave or self._may_speculate():
+            self._wave_timing.begin_growth(self.state.wave)
+
+    def _run_proposed_ahead(self) -> None:
+        """Begin a wave with all uncommitted entries, so that a script need not await their commit."""
+        raft, log = self.raft, self.raft.log
+        proposed = [batch for batch in self.proposals.sealed if batch.state == PROPOSED]
+        if (
+            self.applied_term != raft.term
+            or not log.evicted_index <= self.applied_index == log.last_index - len(proposed)
+            or raft.voids
+            or self.poison.halted_before
+            or self._entry_wait.is_waiting
+            or self.awaits_record
+            or sum([batch.payload_bytes + batch.cost for batch in proposed]) > ENTRY_BYTES_MAX
+            or not all([may_run_ahead(batch) for batch in proposed])
+        ):
+            return
+        if self.applied_index < raft.commit_index:
+            self.log_writer.touch(self)  # answer those first
+        elif not any([self._has_cold_keys(log.at(batch.index)) for batch in proposed]):
+            for batch in proposed:
+                if not self.state.is_lost:
+                    self._executor.run_ahead(self, batch, log.at(batch.index))
 
     def _continue_wave(self) -> None:
         """Run more of the batches that waited when the wave began; later ones wait for its commit."""
@@ -533,7 +564,7 @@ class Replica(WritePath):
         if batch.serial == self._fence_serial and batch.origin is None:
             self._fence_index = entry.index
         if joins_wave and batch.origin is not None and not self._has_cold_keys(entry):
-            self._executor.run_ahead(self, batch, entry, batch.origin)
+            self._executor.run_ahead(self, batch, entry)
         return True
 
     # --- write forwarding --------------------------------------------------------------------
@@ -659,7 +690,7 @@ class Replica(WritePath):
         if last is not None:
             if last.index > self.raft.commit_index:
                 return  # replies and hooks would see the writes of the wave's uncommitted entries
-            if not self.is_sole_voter:
+            if self._forwarder is not None:
                 is_shared = (
                     len(self.state.wave) > 1 or len(last.outcomes) > 1 or self._has_waiting()
                 )

@@ -103,7 +103,6 @@ class Speculation:
 
     def _run_items(self) -> None:
         keyspace = self._keyspace
-        keyspace.context.effects = self.effects
         keyspace.context.publish = self._publish
         try:
             for item in self.batch.items:
@@ -124,20 +123,24 @@ class Speculation:
         if keyspace.db_index != db:
             keyspace.select(db)
         effects.is_logged = kind in (LOGGED, COMPOSED)
+        # A write of a batch that has its entry already runs exactly as other replicas replay it.
+        is_replayed = self.is_logged and effects.is_logged
+        is_plain = kind == LOGGED and not is_replayed
+        keyspace.context.effects = None if is_replayed else effects
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
-        call = handler if kind == LOGGED else checked(handler, principal, keyspace)
+        call = handler if is_plain else checked(handler, principal, keyspace)
         for argv in argvs:
             keyspace.trim_cache()
-            refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
+            refusal = principal.refusal(keyspace, argv) if is_plain else None
             # The entry records no principals, so denied commands are not logged
             if refusal is not None:
                 outcome.replies.append(refusal)
                 continue
-            keyspace.context.applying = kind == LOGGED
-            if kind == LOGGED:
+            keyspace.context.applying = is_plain or is_replayed
+            if is_plain:
                 effects.log(db, argv)
-            elif kind == COMPOSED:
+            elif kind == COMPOSED and not is_replayed:
                 effects.begin(db)
             try:
                 reply = call(keyspace, argv)
@@ -149,7 +152,7 @@ class Speculation:
                 outcome.blocked = keyspace.context.position, reply
             else:
                 outcome.replies.append(frozen(reply))
-            if kind == LOGGED or (kind == COMPOSED and effects.end(db)):
+            if is_plain or is_replayed or (kind == COMPOSED and effects.end(db)):
                 keyspace.context.applying = True
                 if keyspace.blocked.ready:
                     serve_ready(keyspace)

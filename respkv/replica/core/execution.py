@@ -12,7 +12,13 @@ from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line, refusal
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.speculation import Outcome, Speculation
-from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
+from respkv.replica.apply.transaction import (
+    DeferredReply,
+    Transaction,
+    checked,
+    error_reply,
+    execute,
+)
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
     AWAITED_READ,
@@ -30,7 +36,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import answer_forward
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
-from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, Origin, with_origin
+from respkv.replica.protocol.forward import BEGUN, ENDED, Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
@@ -125,15 +131,22 @@ class Executor:
             replica.watch_changes(replica.watches_changes)
         return self._resume(replica, speculation)
 
-    def run_ahead(self, replica: ReplicaBase, batch: Batch, entry: Entry, origin: Forward) -> None:
-        """Add a follower's entry without scripts to the wave; it is proposed, but not sent yet."""
+    def run_ahead(self, replica: ReplicaBase, batch: Batch, entry: Entry) -> None:
+        """Add a proposed batch without scripts to the wave; see `may_run_ahead`."""
         speculation = self._begin(replica, batch, entry.index)
         speculation.is_logged = True
         with suppress(RecordDamaged):  # the keyspace is lost, and the wave with it
-            apply_entry(replica.keyspace, entry, None, None)
+            if batch.origin is None:
+                replica.keyspace.begin_entry(
+                    entry.term, entry.index, entry.time_ms, entry.semantics
+                )
+                speculation.task.resume()
+            else:
+                apply_entry(replica.keyspace, entry, None, None)
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
-        answer_forward(replica, origin, ENDED)
+        if batch.origin is not None:
+            answer_forward(replica, batch.origin, ENDED)
 
     def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
         """Add a batch to the wave, and notify the follower that sent it.
@@ -343,6 +356,15 @@ class Executor:
             done += 1
         del items[:done]
         return outcomes
+
+
+def may_run_ahead(batch: Batch) -> bool:
+    """Return whether a proposed batch can run before its commit, without a client noticing."""
+    for item in batch.items:
+        handler = item[1]
+        if isinstance(handler, Transaction) and any([each[2] for each in handler.commands]):
+            return False  # its commands for the connection, such as PUBLISH, would run too
+    return not (batch.is_speculative or batch.is_alone or batch.is_abandoned)
 
 
 def _has_ended(speculation: Speculation) -> bool:
