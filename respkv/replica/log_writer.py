@@ -268,7 +268,8 @@ class LogWriter:
                 call()
         if self.wait_for_sync:
             self.syncing_lsn = written.lsn
-            self._in_flight, self._proposed_us = written, self._runtime.monotonic_us()
+            self._proposed_us = self._runtime.monotonic_us()
+            self._in_flight = written
             self._runtime.start_sync(written.lsn)
         else:
             self.unawaited_lsn = written.lsn

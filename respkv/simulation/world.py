@@ -88,6 +88,9 @@ class Network:
         self.straggling = 0
         self.splitting = 0  # a turn's messages are sent as separate frames
         self.cut: set[tuple[int, int]] = set()
+        # Distant links take this much longer. Like TCP, they reorder only the stragglers.
+        self.distances: dict[tuple[int, int], int] = {}
+        self._arrivals: dict[tuple[int, int], int] = {}  # of their last messages
         self._numbers = range(1, size + 1)
         self._world = world
         self._deliver = deliver
@@ -95,7 +98,8 @@ class Network:
     def send(self, message: Addressed) -> None:
         """Send a message, subject to the configured faults."""
         world = self._world
-        if (message.sender, message.recipient) in self.cut or world.happens(self.loss):
+        link = message.sender, message.recipient
+        if link in self.cut or world.happens(self.loss):
             world.count("messages lost")
             return
         copies = 1
@@ -107,6 +111,9 @@ class Network:
             if world.happens(self.straggling):
                 world.count("messages late")
                 delay = world.between(5 * MILLISECOND, 900 * MILLISECOND)
+            elif link in self.distances:
+                arrival = max(world.now + delay + self.distances[link], self._arrivals.get(link, 0))
+                self._arrivals[link], delay = arrival, arrival - world.now
             world.after(delay, lambda: self._deliver(message))
 
     def isolate(self, node: int) -> set[tuple[int, int]]:

@@ -1,9 +1,10 @@
-"""Sends scripts through all nodes of a replicated group, beside the other workloads and all faults.
+"""Sends scripts through all nodes of a distant group, beside the other workloads and all faults.
 
 python -m tests waves [--seed N | --seeds A..B] [--seconds 60]
 
-The other clients' commands then often run ahead, in a wave. The scripts and plain commands increment
-one counter, whose replies must be unique and must grow in real time.
+The group has three or five voters, with slow links and slow disks. The other clients' commands often
+run ahead, in a wave. The scripts and plain commands increment one counter, whose replies must be
+unique and must grow in real time. Each reply is followed at once by a read at another node.
 """
 
 from typing import Any
@@ -18,57 +19,74 @@ from tests.simulation.runs import run_seeds
 
 SHOWN = (
     *("increments", "speculative batches", "batches with another in their wave"),
-    *("plain batches run ahead", "states lost", "leaders"),
+    *("plain batches run ahead", "own entries run ahead", "commits by a follower"),
+    *("reads after an increment", "states lost", "leaders", "seeds with five voters"),
 )
 SHAPES = ((3, 1, 2), (3, 1, 2), (5, 1, 2))
 COMMANDS = "EVAL return(redis.call('INCR',KEYS[1])) 1 waves", "INCR waves"
 TIMEOUT = 3 * SECOND
 
 
-class _Incrementer(Probe):
-    """A connection with one increment in flight at a time. It ends at a timeout or a crash."""
+class _Counter(Probe):
+    """A connection with one request in flight at a time. It ends at a timeout or a crash."""
 
-    def __init__(self, cluster: "WaveCluster", node: SimulatedNode) -> None:
+    def __init__(self, cluster: "WaveCluster", node: SimulatedNode, is_reader: bool) -> None:
         super().__init__(node)
-        self.sent_at = node.world.now
+        self.sent_at = 0  # of the request in flight
         self._cluster = cluster
-        self._floor = 0  # the highest reply before this request
-        node.world.after(MILLISECOND, self._increment)
+        self._is_reader = is_reader
+        self._floor = 0  # the highest reply before that request
+        if not is_reader:
+            node.world.after(MILLISECOND, self.request)
 
-    def _increment(self) -> None:
+    def request(self) -> None:
+        """Read or increment the counter, unless a request is in flight."""
         world = self.node.world
-        if not (self.is_closed or all([client.stopped for client in self._cluster.clients])):
+        if not (self.is_closed or self.sent_at or self._cluster.is_stopped):
             self.sent_at, self._floor = world.now, self._cluster.highest
-            self.send(COMMANDS[world.happens(300)])
+            self.send("GET waves" if self._is_reader else COMMANDS[world.happens(500)])
 
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
         while self._replies:
-            if isinstance(reply := self._replies.popleft(), int):
+            reply, self.sent_at = self._replies.popleft(), 0
+            if self._is_reader:
+                if reply is None or isinstance(reply, bytes):
+                    self._cluster.check_read(int(reply or 0), self._floor)
+                continue
+            if isinstance(reply, int):
                 self._cluster.check_increment(reply, self._floor)
-            self.node.world.after(self.node.world.between(0, 60) * MILLISECOND, self._increment)
+            self.node.world.after(self.node.world.between(0, 150) * MILLISECOND, self.request)
 
 
 class WaveCluster(Cluster):
-    """A replicated group with one more client at each node."""
+    """A replicated group with two more clients at each node."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, 0, SHAPES)
+        self.faults.is_distant = True
+        self.world.count("seeds with five voters", self.size == 5)
         self.highest = 0
         self._seen: set[int] = set()
         self._is_checked = share_of(seed) != "shortages"  # eviction may remove the counter
-        self._incrementers: dict[int, _Incrementer] = {}
+        self._counters: dict[tuple[int, bool], _Counter] = {}  # by node, and whether it reads
         self.world.after(SECOND, self._connect)
 
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the faults are healed; the other clients check the recovery."""
+        return self.faults.over
+
     def _connect(self) -> None:
-        if all([client.stopped for client in self.clients]):
+        if self.is_stopped:
             return
         for node in self.nodes.values():
-            client = self._incrementers.get(node.id)
-            if client is not None and self.world.now - client.sent_at > TIMEOUT:
-                client.close()
-            if node.booted and (client is None or client.is_closed):
-                self._incrementers[node.id] = _Incrementer(self, node)
+            for is_reader in (False, True):
+                client = self._counters.get((node.id, is_reader))
+                if client is not None and 0 < client.sent_at < self.world.now - TIMEOUT:
+                    client.close()
+                if node.booted and (client is None or client.is_closed):
+                    self._counters[node.id, is_reader] = _Counter(self, node, is_reader)
         self.world.after(200 * MILLISECOND, self._connect)
 
     def check_increment(self, reply: int, floor: int) -> None:
@@ -78,12 +96,23 @@ class WaveCluster(Cluster):
             raise Violation(f"an increment returned {reply} after another had returned {floor}")
         self._seen.add(reply)
         self.highest = max(self.highest, reply)
+        reader = self._counters.get((self.faults.any_node().id, True))
+        if reader is not None:
+            reader.request()
+
+    def check_read(self, value: int, floor: int) -> None:
+        """Fail if a read has missed an increment that a client had seen."""
+        self.world.count("reads after an increment")
+        if self._is_checked and value < floor:
+            raise Violation(f"a read returned {value} after a client had seen {floor}")
+        self.highest = max(self.highest, value)
 
     def node_died(self, node: Any, power_loss: bool) -> None:
-        """Reset the node's incrementer too."""
+        """Reset the node's counter clients too."""
         super().node_died(node, power_loss)
-        if node.id in self._incrementers:
-            self._incrementers.pop(node.id).wire.reset()
+        for is_reader in (False, True):
+            if (node.id, is_reader) in self._counters:
+                self._counters.pop((node.id, is_reader)).wire.reset()
 
 
 def main() -> int:

@@ -122,7 +122,7 @@ BUGS = [
     PlantedBug(
         "lease read on a leader that lags behind its commit index",
         "replica/core/reads.py",
-        [(" and self.applied_index >= self.raft.commit_index", "")],
+        [(" and self.applied_index >= self.raft.commit_bound", "")],
         test="tests/node/replicated/test_confirmed_reads.py::"
         "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
     ),

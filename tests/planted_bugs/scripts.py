@@ -61,7 +61,7 @@ BUGS = [
     PlantedBug(
         "reply sent before its wave commits",
         "replica/replica.py",
-        [("last is not None and last.index > self.raft.commit_index", "False")],
+        [("last.index > self.raft.commit_index", "False")],
         simulation="tests waves",
     ),
     PlantedBug(
@@ -73,7 +73,7 @@ BUGS = [
     PlantedBug(
         "each forwarded script takes a commit",
         "replica/replica.py",
-        [("self.runtime.monotonic_ms() + WAVE_MS_MAX", "0")],
+        [("self._wave_timing.begin_growth(self.state.wave)", "pass")],
         test="tests/latency/test_waves.py::test_scripts_from_all_nodes_queue_for_at_most_one_commit",
     ),
     PlantedBug(

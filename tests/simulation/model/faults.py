@@ -82,7 +82,7 @@ class Faults:
         # Assigned to the nodes round-robin. Leases must be safe for any mix.
         is_mixed = self.world.seed // (2 * len(PROFILES)) % 3 == 2
         self.election_timeouts_ms = (600, 2000, 600, 1000) if is_mixed else (600,)
-        self._isolated: list[set[tuple[int, int]]] = []
+        self.is_distant = not calm and self.world.seed % 3 == 0  # slow links and slow disks
         (_calm if calm else PROFILES[profile_of(self.world.seed)])(self)
         if self.with_poison_entries:  # nobody knows whether a lost voter applied a poison entry
             self.destructions, self.wipes = 0, False
@@ -99,6 +99,8 @@ class Faults:
             node.skew_ms = world.between(-self.skew_ms, self.skew_ms)
             node.speed_per_mille = 1000 + world.between(-self.drift_per_mille, self.drift_per_mille)
             node.sync_us = self.sync_us
+        if self.is_distant:
+            self._slow_down()
         if self.with_wrong_clock:
             skew_one_clock(self.cluster)
         world.after(3 * SECOND, self._next)
@@ -112,11 +114,24 @@ class Faults:
         if self.wipes:
             world.after(world.between(4000, 36_000) * MILLISECOND, self._wipe)
 
+    def _slow_down(self) -> None:
+        """Give each link and each disk a delay of its own, so that nodes learn of commits apart."""
+        world, nodes = self.world, self.cluster.nodes
+        world.count("seeds with distant nodes")
+        for node in nodes.values():
+            longest = (3, 10, 40)[world.rng.below(3)] * MILLISECOND
+            node.sync_us = max(self.sync_us, (longest // 2, longest))
+            node.quick_syncs = 0
+            for other in nodes:
+                distance = (1, 5, 25)[world.rng.below(3)] * MILLISECOND
+                self.cluster.network.distances[node.id, other] = distance
+
     def end(self) -> None:
         """Heal all faults, and restart all crashed nodes."""
         self.over = self._healed = True
         network = self.cluster.network
         network.cut.clear()
+        network.distances.clear()
         network.loss = network.duplication = network.straggling = network.splitting = 0
         for node in self.cluster.nodes.values():
             node.disk.crash_at = -1

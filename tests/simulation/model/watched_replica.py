@@ -140,7 +140,10 @@ class WatchedReplica(Replica):
 
     def persisted(self, term: int, index: int) -> bool:
         """After a truncation, check that the entries Raft counts as durable are on the disk."""
+        commit_index = self.raft.commit_index
         has_work = super().persisted(term, index)
+        is_own = not self.leading_term and self.raft.commit_index > commit_index
+        self._host.world.count("commits by a follower", is_own)
         if self.raft.truncations != self._truncations:
             self._truncations = self.raft.truncations
             self._unchecked = COMPLETIONS_AFTER_TRUNCATION
@@ -216,6 +219,8 @@ class WatchedExecutor(Executor):
         world.count("speculative batches")
         world.count("batches with another in their wave", last is not None)
         world.count("plain batches run ahead", not speculation.batch.is_speculative)
+        is_own = speculation.batch.origin is None and not speculation.batch.is_speculative
+        world.count("own entries run ahead", is_own)
         world.count("batches split", speculation.batch.is_part)
         super().deliver(replica, speculation)
 
