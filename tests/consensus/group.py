@@ -233,9 +233,9 @@ class Group:
         assert self[node_id].role == LEADER
         return self[node_id]
 
-    def propose(self, leader_id: int, payload: bytes = b"x") -> Entry:
+    def propose(self, leader_id: int, payload: bytes = b"x", for_follower: int = 0) -> Entry:
         """Append an entry to the leader's log; nothing is sent or synced yet."""
-        return self[leader_id].propose(0, payload)
+        return self[leader_id].propose(0, payload, for_follower=for_follower)
 
     def restart(self, node_id: int) -> None:
         """Discard a member's unsynced writes, and restart it from its durable state."""

@@ -135,7 +135,7 @@ class Histories(RuleBasedStateMachine):
         for leader_id in self.group.leaders():
             for _ in range(count):
                 self.proposals += 1
-                self.group.propose(leader_id, b"%d" % self.proposals)
+                self.group.propose(leader_id, b"%d" % self.proposals, self.pick(self.proposals).id)
             self.group.collect()
 
     @rule()

@@ -1,17 +1,15 @@
 """Batches that wait for a script share one commit, whichever nodes they come from."""
 
-from statistics import median
-
 import pytest
 
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.latency.waves import WaveCluster
+from tests.latency.zones import SCRIPT
 from tests.simulation.few_seeds import run_until_exercised
 
 ROUND_TRIP_MS = 40
-SCRIPT = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 count"
 
 
 @pytest.fixture
@@ -39,33 +37,6 @@ def send_as_one_wave(group, *requests):
         client.send_all(line)
         now = at
     return clients
-
-
-@pytest.mark.parametrize(
-    "commands",
-    [[SCRIPT], ["GET a", "SET a 1", SCRIPT, "GET a"], ["SET a 1"]],
-    ids=["script", "mixed pipeline", "write among scripts"],
-)
-def test_scripts_from_all_nodes_queue_for_at_most_one_commit(group, commands) -> None:
-    """The request travels to the leader, waits for one commit, takes its own, and returns."""
-    round_trips = []
-
-    def work(node, commands):
-        with InlineClient(node) as client:
-            for _ in range(6):
-                began = group.world.now
-                client.pipeline(*commands)
-                round_trips.append((group.world.now - began) / MILLISECOND / ROUND_TRIP_MS)
-
-    tasks = []
-    for number in range(24):
-        node, sent = group.nodes[number % 3], commands if number % 2 else [SCRIPT]
-        tasks.append(group.spawn(lambda node=node, sent=sent: work(node, sent)))
-        group.advance(0.003)
-    for task in tasks:
-        task.result()
-    assert median(round_trips) < 3.6
-    assert max(round_trips) < 6.6  # a follower's window may have been full
 
 
 @pytest.mark.parametrize("blocks_at", [0, 1], ids=["leader", "follower"])
@@ -104,6 +75,45 @@ def test_the_followers_repeat_a_wave_that_is_lost_with_its_leader(group) -> None
     assert sorted(client.reply() for client in clients) == [1, 2, 3]
     group.heal()
     assert [node.call("GET", "count") for node in group.nodes] == [b"3"] * 3
+
+
+def test_a_script_runs_behind_uncommitted_writes_and_sees_them(group) -> None:
+    leader, follower = group.leader(), group.followers()[0]
+    forwarded, own, script = InlineClient(follower), InlineClient(leader), InlineClient(leader)
+    leader.call("SADD", "set", *map(str, range(100)))
+    forwarded.send_all("INCR count")
+    group.advance(0.025)
+    own.send_all("MULTI", "INCR count", "SPOP set", "EXEC", "SPOP set")
+    group.advance(0.005)
+    began = group.world.now
+    assert script(SCRIPT) == 3
+    assert group.world.now - began < 1.3 * ROUND_TRIP_MS * MILLISECOND
+    *_, (count, popped), last = own.replies(5)
+    assert (forwarded.reply(), count) == (1, 2)
+    for node in group.nodes:
+        assert node.call("SMISMEMBER", "set", popped, last) == [0, 0]
+
+
+def test_a_transaction_publishes_only_once_it_is_committed(group) -> None:
+    leader = group.leader()
+    subscriber, publisher = InlineClient(leader), InlineClient(leader)
+    subscriber("SUBSCRIBE news")
+    began = group.world.now
+    publisher.send_all("MULTI", "SET a 1", "PUBLISH news written", "EXEC")
+    group.advance(0.005)
+    InlineClient(leader).send_all(SCRIPT)
+    assert subscriber.reply()[2] == b"written"
+    assert group.world.now - began > ROUND_TRIP_MS * MILLISECOND
+
+
+def test_a_wave_goes_on_after_a_script_that_was_preempted(group) -> None:
+    leader, (one, other) = group.leader(), group.followers()
+    long_script, steps = 'EVAL "for i = 1, 300000 do end" 0', []
+    leader.machine.step_time = lambda: steps.append(group.world.now) or MILLISECOND
+    clients = send_as_one_wave(group, *[(node, long_script) for node in (one, other) * 2])
+    assert [client.reply() for client in clients] == [None] * 4
+    assert len(steps) > len(clients)
+    assert steps[-1] - steps[0] < (len(steps) + ROUND_TRIP_MS / 2) * MILLISECOND
 
 
 @pytest.mark.slow

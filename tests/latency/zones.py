@@ -15,13 +15,13 @@ SCRIPT = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 count"
 
 
 def add_delays(cluster: SimulatedCluster) -> None:
-    """Slow down all links and disks."""
+    """Slow down all links and disks, once the metadata group has written its first entries."""
+    cluster.advance(2)
     for node in cluster.nodes:
         node.machine.sync_us = (SYNC_MS * MILLISECOND, SYNC_MS * MILLISECOND)
         node.machine.quick_syncs = 0
         for peer in cluster.nodes:
             cluster.delay(node, peer, ROUND_TRIP_MS / 2000)
-    cluster.advance(0.5)
 
 
 class Zones(SimulatedReplicatedCluster):

@@ -4,6 +4,25 @@ from tests.planted_bugs.bug import PlantedBug
 
 BUGS = [
     PlantedBug(
+        "follower commits a vouched entry before its own sync",
+        "consensus/raft.py",
+        [("min(self._vouched, self._persisted_index)", "self._vouched")],
+        simulation="tests waves",
+    ),
+    PlantedBug(
+        "leader vouches to one of four followers",
+        "consensus/raft.py",
+        [("            progress.is_quorum\n", "            True\n")],
+        test="tests/consensus/test_commit_notices.py::test_the_leader_does_not_vouch",
+    ),
+    PlantedBug(
+        "vouched index kept into the next term",
+        "consensus/raft.py",
+        [("self.leader_id = leader_id\n        self._vouched = 0", "self.leader_id = leader_id")],
+        test="tests/consensus/test_commit_notices.py::"
+        "test_a_new_leader_does_not_inherit_the_vouching_of_the_last",
+    ),
+    PlantedBug(
         "vote granted before fsync",
         "consensus/raft.py",
         [

@@ -127,6 +127,12 @@ BUGS = [
         "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
     ),
     PlantedBug(
+        "read index that ignores a follower's own commit",
+        "consensus/raft.py",
+        [("return max(self.commit_index, self._vouched)", "return self.commit_index")],
+        simulation="tests waves",
+    ),
+    PlantedBug(
         "lease read of uncommitted script writes",
         "replica/core/reads.py",
         [("self.serving and not self.is_ahead and self.applied", "self.serving and self.applied")],

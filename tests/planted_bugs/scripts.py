@@ -74,7 +74,7 @@ BUGS = [
         "each forwarded script takes a commit",
         "replica/replica.py",
         [("self._wave_timing.begin_growth(self.state.wave)", "pass")],
-        test="tests/latency/test_waves.py::test_scripts_from_all_nodes_queue_for_at_most_one_commit",
+        test="tests/latency/test_round_trips.py::test_clients_that_repeat_a_script_are_in_every_wave",
     ),
     PlantedBug(
         "script effects logged without MULTI",
