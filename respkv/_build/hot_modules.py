@@ -57,7 +57,10 @@ MODULES = {
         *("admission", "batch", "client", "cluster_time", "log_writer"),
         *("maxmemory", "node_storage", "prefetch", "principal", "replica", "runtime"),
     ),
-    "replica/apply/": ("effects_log", "poison_entries", "replay", "speculation", "transaction"),
+    "replica/apply/": (
+        *("effects_log", "forwarded_results", "poison_entries", "replay", "speculation"),
+        "transaction",
+    ),
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
