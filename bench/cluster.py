@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.loads import (
     Load,
@@ -104,7 +105,7 @@ def _measure_resp(
         nodes = kind(build, home)
         with running_nodes(nodes):
             drive_resp(program, nodes, Load("fill", 8, PIPELINE), 0, seed)
-            if latency is not None and build.name == REDIS:
+            if latency is not None and build.name == REDIS and not delays.active():
                 trip = drive_resp(program, nodes, Load("get", 1), 1, seed)
                 latency.add(LATENCY_FLOOR, trip.p50_ms + _sync_ms(home))
             for figure, load in plans:

@@ -1,17 +1,19 @@
 """Runs the load generator (replay.c) on a deployment, and counts the CPU time and the snapshots."""
 
 import json
+import struct
 import subprocess
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import NamedTuple
 
 from bench.applications.units import Prepared
 from bench.applications.workloads import Unit
 from bench.harness.client import Client
+from bench.harness.compiler import compiled_program
 from bench.harness.driver import Run
-from bench.harness.loads import compiled_program
 from bench.harness.processes import die_with_parent
 from bench.harness.three_nodes import RespNodes
 from respkv.wire.run import encode_command
@@ -23,6 +25,8 @@ POLL_SECONDS = 0.25
 RESPKV_THRESHOLD = b"snapshot-log-bytes", 128 << 20
 PEER_THRESHOLD = b"auto-aof-rewrite-min-size", 64 << 20
 
+Watch = Callable[[], AbstractContextManager[None]]
+
 
 class Measurement(NamedTuple):
     """The result of one run. Its requests are units."""
@@ -31,13 +35,40 @@ class Measurement(NamedTuple):
     snapshots: float  # per node; for Redis and Valkey, rewrites of the AOF
 
 
+class OpenLoop(NamedTuple):
+    """Units are due at random times, whether or not earlier ones are answered; see replay.c."""
+
+    rate: float  # of all streams together
+    streams: int
+    seed: int
+    path: Path  # for the latencies
+
+    def options(self) -> list[str]:
+        """Return the load generator's options."""
+        return [f"-r{self.rate}", f"-n{self.streams}", f"-s{self.seed}", f"-o{self.path}"]
+
+    def latencies(self) -> list[list[float]]:
+        """Return each stream's latencies in the last run, in ms."""
+        found: list[list[float]] = [[] for _ in range(self.streams)]
+        for stream, latency in struct.iter_unpack("If", self.path.read_bytes()):
+            found[stream].append(latency)
+        return found
+
+
 def replay(
-    nodes: RespNodes, prepared: Prepared, seconds: float, until_snapshot: bool = False
+    nodes: RespNodes,
+    prepared: Prepared,
+    seconds: float,
+    until_snapshot: bool = False,
+    *,
+    open_loop: OpenLoop | None = None,
+    watch: Watch = nullcontext,
 ) -> Measurement:
     """Send a workload for `seconds`, and delete its data afterwards.
 
     With `until_snapshot`, the run ends as soon as the nodes have completed one snapshot each, on
     average. A snapshot that is under way at the end is awaited, and its CPU time counts.
+    The context of `watch` spans the measured time.
 
     Raises:
         RuntimeError: a server replied with an error.
@@ -50,6 +81,8 @@ def replay(
     send_to_all(ports, prepared.server_setup)
     command = [
         compiled_program(SOURCE, prepared.path.parent),
+        *(f"-z{address}" for address in nodes.zone_addresses()),
+        *(open_loop.options() if open_loop else ()),
         str(prepared.path),
         str(min(seconds * WARM_UP_SHARE, WARM_UP_SECONDS_MAX)),
         str(seconds),
@@ -70,7 +103,7 @@ def replay(
         text=True,
         preexec_fn=die_with_parent,
     ) as driver:
-        measurement = _measure(driver, nodes, until_snapshot)
+        measurement = _measure(driver, nodes, until_snapshot, watch)
     send_to_all(ports, prepared.server_cleanup)
     flush(nodes)
     return measurement
@@ -89,24 +122,27 @@ def scale_snapshot_threshold(nodes: RespNodes, is_redis: bool, share: float) -> 
     )
 
 
-def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bool) -> Measurement:
+def _measure(
+    driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bool, watch: Watch
+) -> Measurement:
     assert driver.stdin is not None
     assert driver.stdout is not None
     if (line := driver.stdout.readline()) != "ready\n":
         raise RuntimeError(f"{nodes.command_line()}: {line}")
     snapshots_before = await_snapshots(nodes)
     cpu_before = nodes.cpu_seconds()
-    print(file=driver.stdin, flush=True)
-    while until_snapshot and driver.poll() is None:
-        time.sleep(POLL_SECONDS)
-        counted, busy = _snapshots(nodes)
-        # Redis counts a rewrite when it begins.
-        if counted - busy - snapshots_before >= len(nodes.nodes):
-            driver.stdin.close()
-            break
-    text = driver.stdout.read()
-    if driver.wait():
-        raise RuntimeError(f"{nodes.command_line()}: {text}")
+    with watch():
+        print(file=driver.stdin, flush=True)
+        while until_snapshot and driver.poll() is None:
+            time.sleep(POLL_SECONDS)
+            counted, busy = _snapshots(nodes)
+            # Redis counts a rewrite when it begins.
+            if counted - busy - snapshots_before >= len(nodes.nodes):
+                driver.stdin.close()
+                break
+        text = driver.stdout.read()
+        if driver.wait():
+            raise RuntimeError(f"{nodes.command_line()}: {text}")
     snapshots = await_snapshots(nodes) - snapshots_before
     server_cpu = nodes.cpu_seconds() - cpu_before
     found = json.loads(text)

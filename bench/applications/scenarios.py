@@ -10,6 +10,7 @@ from bench.applications.driver import Measurement, flush, replay, scale_snapshot
 from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.units import Prepared, prepare_recorded, prepare_synthetic
 from bench.applications.workloads import WORKLOADS
+from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.one_node import OneNode
 from bench.harness.processes import Build
@@ -57,6 +58,7 @@ class _Plan:
         self.rate = Figure(label, "units/s")
         self.cpu = Figure(f"CPU per unit: {label}", "µs")
         self.snapshots = Figure(f"snapshots per node and run: {label}", "")
+        self.latency = Figure(f"median latency of a unit: {label}", "ms")
         self.prepared: Prepared
         if name in PROGRAMS:
             recording = recording_of(name)
@@ -71,6 +73,9 @@ class _Plan:
         self.cpu.add(build.name, measurement.run.server_cpu_us)
         self.snapshots.add(build.name, measurement.snapshots)
         self.rate.commands[build.name] = nodes.command_line()
+        if delays.active():
+            self.latency.add(build.name, measurement.run.p50_ms)
+            self.rate.commands[f"clients of {build.name}"] = nodes.describe_clients()
 
 
 def applications(mode: Mode, bench: Bench) -> list[Figure]:
@@ -88,6 +93,7 @@ def applications(mode: Mode, bench: Bench) -> list[Figure]:
     return [
         *(plan.cpu for plan in plans),
         *(plan.rate for plan in plans),
+        *(plan.latency for plan in plans if plan.latency.rounds),
         *(plan.snapshots for plan in plans),
     ]
 

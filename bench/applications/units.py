@@ -1,7 +1,7 @@
 """Writes a workload's units into a file for the load generator; replay.c describes the format."""
 
 import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -55,6 +55,20 @@ def prepare_recorded(recording: Recording, folder: Path, clients: int) -> Prepar
 
     _write(path, clients, units_of)
     return Prepared(path, recording.server_setup, recording.client_setup, [])
+
+
+def prepare_streams(
+    streams: Sequence[Callable[[Random], Unit]], path: Path, clients: int, units: int
+) -> Prepared:
+    """Generate units for clients that are assigned to the streams in turn."""
+    rng = Random(0)
+
+    def units_of(client: int) -> list[bytes]:
+        generated = (streams[client % len(streams)](rng) for _ in range(max(1, units // clients)))
+        return [_header(each, 0, data) + data for each, data in _encoded(generated)]
+
+    _write(path, clients, units_of)
+    return Prepared(path, [], [], [])
 
 
 def client_tag(client: int) -> bytes:

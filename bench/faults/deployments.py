@@ -4,6 +4,7 @@ import contextlib
 from pathlib import Path
 
 from bench.harness.client import Client
+from bench.harness.delays import peer_host
 from bench.harness.processes import Build
 from bench.harness.redis_nodes import RedisNodes
 from bench.harness.three_nodes import NODES, Node, ReplicatedNodes
@@ -13,7 +14,7 @@ from tests.harness.fault_proxy import FaultProxy
 SAFETY = ("--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 # It detects a failure as soon as respkv does. The default is 30 s, and the manual's example 5 s.
 SENTINEL = (
-    "monitor main 127.0.0.1 {} 2",
+    "monitor main {} {} 2",
     "down-after-milliseconds main 1000",
     "failover-timeout main 3000",
 )
@@ -49,18 +50,18 @@ class SentinelFailover(RedisNodes):
         if proxy is not None:
             proxy.targets[0], port = port, proxy.ports[0]
         for node in self.nodes[1:]:
-            node.argv[-1] = f"127.0.0.1 {port}"
+            node.argv[-1] = f"{peer_host()} {port}"
         for node in self.nodes:
             node.argv += SAFETY
         for number in range(NODES):
             sentinel, file = Node(home / f"sentinel{number}"), home / f"sentinel{number}.conf"
-            lines = [f"sentinel {line.format(port)}" for line in SENTINEL]
+            lines = [f"sentinel {line.format(peer_host(), port)}" for line in SENTINEL]
             file.write_text("\n".join(["bind 127.0.0.1", f"port {sentinel.port}", *lines, ""]))
             sentinel.argv = [build.program, str(file), "--sentinel"]
             self.nodes.append(sentinel)
 
     def command_line(self) -> str:
-        sentinel = "; ".join(SENTINEL).format("MASTER")
+        sentinel = "; ".join(SENTINEL).format(peer_host(), "MASTER")
         return f"{super().command_line()} {' '.join(SAFETY)}  # 3 sentinels: {sentinel}"
 
     def is_ready(self) -> bool:

@@ -5,12 +5,11 @@ Both are native programs with one thread per process. Their CPU usage is measure
 
 import json
 import re
-import shutil
 import struct
-import subprocess
 import time
 from pathlib import Path
 
+from bench.harness.compiler import compiled_program
 from bench.harness.driver import DriverProcess, Run
 from bench.harness.three_nodes import EtcdNodes, RespNodes
 
@@ -25,18 +24,6 @@ _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 def compiled_load(scratch: Path) -> str:
     """Compile `load` and return its path."""
     return compiled_program(SOURCE, scratch)
-
-
-def compiled_program(source: Path, scratch: Path) -> str:
-    """Compile a load generator into `scratch`, unless it is there already; return its path."""
-    program = scratch / source.stem
-    if program.exists():
-        return str(program)
-    compiler = shutil.which("cc")
-    if compiler is None:
-        raise SystemExit("no C compiler (cc) found; install one to build the load generator")
-    subprocess.run([compiler, "-O2", "-o", str(program), str(source), "-lm"], check=True)
-    return str(program)
 
 
 class Load:

@@ -28,7 +28,7 @@ def die_with_parent() -> None:
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-def _environment() -> dict[str, str]:
+def server_environment() -> dict[str, str]:
     """Return the environment without PYTHONPATH, which could shadow a build's own modules."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 
@@ -62,14 +62,14 @@ class MeasuredProcess(Process):
         self.directory = directory
         super().__init__(directory.parent / f"{directory.name}.log")
 
-    def launch(self, command: list[str]) -> None:
+    def launch(self, command: list[str], **variables: str) -> None:
         """Start the process without waiting for it to listen."""
         self.directory.mkdir(parents=True, exist_ok=True)
         self.spawn(
             command,
             stdin=subprocess.DEVNULL,
             cwd=self.directory.parent,
-            env=_environment(),
+            env=server_environment() | variables,
             preexec_fn=die_with_parent,
         )
 

@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 from bench.harness.client import Client
+from bench.harness.delays import peer_host
 from bench.harness.processes import Build
 from bench.harness.three_nodes import NODES, SLOTS, Node, RespNodes
 
@@ -17,6 +18,7 @@ class RedisNodes(RespNodes):
     """A master with two replicas."""
 
     needs_wait = True
+    is_sharded = False
 
     def __init__(self, build: Build, home: Path) -> None:
         super().__init__(home)
@@ -25,11 +27,11 @@ class RedisNodes(RespNodes):
         for node in self.nodes:
             node.argv = build.command(str(node.port), str(node.directory), "always", *_SYNC_AT_ONCE)
         for node in replicas:
-            node.argv += ["--replicaof", f"127.0.0.1 {master.port}"]
+            node.argv += ["--replicaof", f"{peer_host()} {master.port}"]
 
     def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
-        return self._build.command_line("always", "[--replicaof 127.0.0.1 MASTER]")
+        return self._build.command_line("always", f"[--replicaof {peer_host()} MASTER]")
 
     def is_ready(self) -> bool:
         """Return whether both replicas are online."""
@@ -68,7 +70,7 @@ class RedisClusterNodes(RespNodes):
             self._steps.append((master, f"ADDSLOTSRANGE {first} {last}"))
         for position, node in enumerate(self.nodes):
             for master in self._masters[:position]:
-                self._steps.append((node, f"MEET 127.0.0.1 {master.port} {master.peer_port}"))
+                self._steps.append((node, f"MEET {peer_host()} {master.port} {master.peer_port}"))
 
     def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.harness.client import Client
+from bench.harness.delays import LOCAL, disk_environment, peer_host, server_options
 from bench.harness.processes import Build, MeasuredProcess
 from respkv.keyspace.slots import slot_of
 from tests.harness.ports import listening_port
@@ -45,7 +46,7 @@ class Node(MeasuredProcess):
 
     def start(self) -> None:
         """Start or restart the node."""
-        self.launch(self.argv)
+        self.launch([*self.argv, *server_options()], **disk_environment(self.directory))
 
 
 class Nodes:
@@ -91,10 +92,42 @@ class RespNodes(Nodes):
     """Base class of the deployments that speak RESP."""
 
     needs_wait = False  # whether a write is replicated only once WAIT has replied
+    is_sharded = True
 
     def slot_leaders(self) -> list[int]:
         """Return the port that accepts writes for each slot."""
         raise NotImplementedError
+
+    def leader_first(self) -> list[Node]:
+        """Return the nodes, starting with the leader of the first slot."""
+        port = self.slot_leaders()[0]
+        return sorted(self.nodes, key=lambda node: node.port != port)
+
+    def zone_addresses(self) -> list[str]:
+        """Return the HOST:PORT to which each zone's clients connect, the leader's zone first.
+
+        The list is empty if clients connect to the leaders directly.
+        """
+        if self.is_sharded or peer_host() == LOCAL:
+            return []
+        leader, *followers = self.leader_first()
+        others = [
+            f"{peer_host()}:{leader.port}" if self.needs_wait else f"{LOCAL}:{node.port}"
+            for node in followers
+        ]
+        return [f"{LOCAL}:{leader.port}", *others]
+
+    def describe_clients(self) -> str:
+        """Return a comment for reports on how clients connect under simulated delays."""
+        if self.is_sharded:
+            route = "clients reach the leader of each key without delay"
+        elif self.needs_wait:
+            route = "clients are in three zones, and those of two zones cross to the primary"
+        else:
+            route = "clients are in three zones, and each uses the node of its zone"
+        if self.needs_wait:
+            return f"# peers: {route}; a round trip that writes ends with WAIT 1 0; reads ask no quorum"
+        return f"# respkv: {route}"
 
     def endpoints(self) -> list[str]:
         """Return a PORT:TAG,... argument of `load` for each node that leads a slot."""
@@ -112,12 +145,12 @@ class RespkvNodes(RespNodes):
         super().__init__(home, count)
         self._build = build
         self._more = more
-        peers = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
+        peers = ",".join(f"{peer_host()}:{node.port}" for node in self.nodes)
         for node in self.nodes:
             node.argv = [
                 *build.command(str(node.port), str(node.directory), "always"),
                 *("--cluster-enabled", "yes", "--cluster-peers", peers),
-                *("--cluster-port", str(node.peer_port), "--cluster-announce-ip", "127.0.0.1"),
+                *("--cluster-port", str(node.peer_port), "--cluster-announce-ip", peer_host()),
                 *more,
             ]
 
@@ -185,6 +218,8 @@ def _leaders(text: str) -> list[int]:
 
 class ReplicatedNodes(RespkvNodes):
     """Three nodes of one build in replicated mode."""
+
+    is_sharded = False
 
     def __init__(self, build: Build, home: Path) -> None:
         super().__init__(build, home, "--cluster-enabled", "no")
