@@ -6,8 +6,10 @@ report shows the medians.
 """
 
 import argparse
+import contextlib
 import datetime
 import logging
+import math
 import os
 import platform
 import random
@@ -24,6 +26,7 @@ from typing import Any
 
 from bench import report
 from bench.applications.feed import feed
+from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.scenario import cliffs
@@ -33,12 +36,14 @@ from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
 from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
+from bench.harness import delays
 from bench.harness.bench import Bench
-from bench.harness.processes import Build
+from bench.harness.processes import Build, die_with_parent, server_environment
 from bench.http_api.request_rate import request_rate
 from bench.idle import idle
 from bench.json_documents import json_documents
 from bench.large import huge_commands
+from bench.latency.scenarios import LATENCY, TAIL_SECONDS
 from bench.production import production
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scenarios import SCENARIOS as ONE_NODE
@@ -89,7 +94,16 @@ SCENARIOS = {
     "large-migration": large_migration,
     "lost-writes": lost_writes,
     "idle": idle,
+    **LATENCY,
 }
+# The other scenarios measure one node, a tool, or only CPU time.
+WITH_DELAYS = [
+    *LATENCY, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
+    "all-data", "split",
+]  # fmt: skip
+DEFAULT_WITH_DELAYS = [*LATENCY, "applications-replicated"]
+# Set for the run inside the network namespace, to the directory of the installed builds
+ENVIRONMENTS_VARIABLE = "RESPKV_BENCH_ENVIRONMENTS"
 
 ROOT = Path(__file__).resolve().parent.parent
 DEFAULT_SECONDS = 4
@@ -139,6 +153,51 @@ def _positive(text: str) -> int:
     return int(text)
 
 
+def _milliseconds(text: str) -> float:
+    with contextlib.suppress(ValueError):
+        if 0 <= float(text) < math.inf:
+            return float(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a number of milliseconds")
+
+
+def _add_delay_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group(
+        "simulated delays", f"for {', '.join(WITH_DELAYS)}; see bench/latency/README.md"
+    )
+    group.add_argument("--rtt-ms", type=_milliseconds, default=0, help="round trip between nodes")
+    group.add_argument("--sync-ms", type=_milliseconds, default=0, help="duration of an fsync")
+    group.add_argument(
+        "--rate",
+        type=_positive,
+        default=Bench.rate,
+        help=f"requests a second in {', '.join(LATENCY)} (default: %(default)s)",
+    )
+
+
+def _scenario_names(
+    parser: argparse.ArgumentParser, only: list[str] | None, has_delays: bool
+) -> list[str]:
+    if has_delays:
+        if wrong := [name for name in only or () if name not in WITH_DELAYS]:
+            parser.error(f"no delays for {', '.join(wrong)}; choose from {', '.join(WITH_DELAYS)}")
+        return only or DEFAULT_WITH_DELAYS
+    if wrong := [name for name in only or () if name in LATENCY]:
+        parser.error(f"{', '.join(wrong)}: set the delays, such as --rtt-ms 1 --sync-ms 1.5")
+    return only or [name for name in SCENARIOS if name not in LATENCY]
+
+
+def _run_in_namespace(unshare: list[str], folder: Path, workloads: Iterable[str]) -> int:
+    """Repeat this command in a network namespace, after making the recordings that it needs."""
+    for name in workloads:
+        if name in PROGRAMS:
+            recording_of(name)  # may download packages, which is impossible inside
+    return subprocess.call(
+        [*unshare, sys.executable, "-m", "bench", *sys.argv[1:]],
+        env={**os.environ, ENVIRONMENTS_VARIABLE: str(folder)},
+        preexec_fn=die_with_parent,
+    )
+
+
 def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group(f"options of {', '.join(CPU)}")
     group.add_argument("--clients", type=_positive, nargs="+", default=Bench.clients)
@@ -167,7 +226,9 @@ def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build
 
 def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]:
     def output(*command: str) -> str:
-        found = subprocess.run(command, capture_output=True, text=True, check=False, cwd=ROOT)
+        found = subprocess.run(
+            command, capture_output=True, text=True, check=False, cwd=ROOT, env=server_environment()
+        )
         return found.stdout.strip()
 
     models = [
@@ -191,6 +252,7 @@ def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]
             for build in bench.builds
         },
         **({ETCD: output(bench.etcd, "--version").split("\n")[0]} if bench.etcd else {}),
+        **({"delays": active.summary()} if (active := delays.active()) else {}),
         "rounds": arguments.rounds,
         "seed": arguments.seed,
         "command": f"python -m bench {shlex.join(shown)}",
@@ -201,9 +263,7 @@ def main() -> int:
     """Run the scenarios and report the results; return 1 if one counted failures."""
     parser = argparse.ArgumentParser(prog="python -m bench")
     names, listed = list(SCENARIOS), "comma-separated list of:"
-    parser.add_argument(
-        "--only", type=_name_list(names), default=names, help=f"{listed} {', '.join(names)}"
-    )
+    parser.add_argument("--only", type=_name_list(names), help=f"{listed} {', '.join(names)}")
     parser.add_argument(
         "--builds",
         type=_name_list(BUILDS),
@@ -245,7 +305,8 @@ def main() -> int:
         "--seconds",
         type=float,
         help=f"duration of one measurement (default: {DEFAULT_SECONDS}; an application workload "
-        "runs until the servers have taken a snapshot, but at most for --minutes)",
+        "runs until the servers have taken a snapshot, but at most for --minutes; "
+        f"steady-tail: {TAIL_SECONDS})",
     )
     parser.add_argument(
         "--log-share",
@@ -263,21 +324,38 @@ def main() -> int:
     )
     parser.add_argument("--out", type=Path, help="directory for report.md and results.json")
     _add_cpu_options(parser)
+    _add_delay_options(parser)
     arguments = parser.parse_args()
     report.logger.addHandler(logging.StreamHandler())
     report.logger.setLevel(logging.INFO)
-    names = arguments.only
+    has_delays = bool(arguments.rtt_ms or arguments.sync_ms)
+    names = _scenario_names(parser, arguments.only, has_delays)
+    if has_delays and ETCD in (arguments.builds or ()):
+        parser.error("etcd does not sync through the C library, so its disk cannot be slowed")
+    installed = os.environ.get(ENVIRONMENTS_VARIABLE)
+    unshare = delays.namespace_command() if has_delays and not installed else []
     started = time.monotonic()
     figures: list[Figure] = []
     lines: list[str] = []
-    with tempfile.TemporaryDirectory(prefix="respkv-bench-") as scratch:
-        folder = arguments.environments or Path(scratch)
+    with (
+        tempfile.TemporaryDirectory(prefix="respkv-bench-") as scratch,
+        contextlib.ExitStack() as stack,
+    ):
+        folder = Path(installed or arguments.environments or scratch)
         chosen = arguments.builds or ([VALKEY] if arguments.program else list(BUILDS))
         try:
             builds = _builds(chosen, folder.resolve(), arguments.compiled)
-            etcd = etcd_server() if ETCD in chosen and "cluster" in names else None
+            if unshare:
+                replays = any(name in APPLICATIONS for name in names)
+                return _run_in_namespace(unshare, folder, arguments.workloads if replays else ())
+            has_etcd = ETCD in chosen and "cluster" in names and not has_delays
+            etcd = etcd_server() if has_etcd else None
         except RuntimeError as error:
             raise SystemExit(str(error)) from error
+        if has_delays:
+            stack.enter_context(
+                delays.simulated(arguments.rtt_ms, arguments.sync_ms, Path(scratch))
+            )
         builds += arguments.program
         if arguments.baseline:
             builds.append(Build(BASELINE, arguments.baseline, False))
@@ -288,6 +366,7 @@ def main() -> int:
             arguments.workloads, until_snapshot=arguments.seconds is None,
             log_share=arguments.log_share, keys=arguments.keys, clients=arguments.clients,
             bursts=arguments.bursts, appendfsync=arguments.appendfsync, tls=arguments.tls,
+            rate=arguments.rate,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

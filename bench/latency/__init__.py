@@ -1,0 +1,1 @@
+"""Latency of three nodes with a simulated round trip between them and a slow fsync."""
