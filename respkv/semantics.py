@@ -56,5 +56,5 @@ PAYLOAD_SEMANTICS: Final = 7
 # JSON.MERGE keeps the nulls that RedisJSON keeps, an import computes with 64 bits as RedisJSON does,
 # and RESPKV.IMPORT CORRECT exists.
 JSON_REPLAY_SEMANTICS: Final = 7
-# A follower commits on a notice of entries that it has not synced, or that only the leader has.
+# A follower commits entries that it has not synced, or for which the leader vouches.
 COMMIT_NOTICE_SEMANTICS: Final = 7

@@ -46,6 +46,7 @@ BY_REQUEST: Final = 2  # requested by the caller, without a pre-vote
 CAUGHT_UP_ENTRIES: Final = 64  # a learner at most this many entries behind counts as caught up
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
+UNLIMITED: Final = 1 << 60
 
 
 class Raft:
@@ -91,6 +92,8 @@ class Raft:
         self._persisted_index = self.log.last_index
         # The leader has said that this index is on its disk: a follower that has it too commits it.
         self._vouched = 0
+        # Followers learn of no commit beyond this index until the caller lifts the limit.
+        self.notice_limit = UNLIMITED
         self._transfer_to = 0  # the target of a pending leadership transfer
         self._transfer_ticks = 0
         # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
@@ -698,6 +701,7 @@ class Raft:
         self.role = FOLLOWER
         self.leader_id = leader_id
         self._vouched = 0
+        self.notice_limit = UNLIMITED
         self._followers.clear()
         self.read_rounds.end_term()
         self._follower_reads.clear()
@@ -885,13 +889,13 @@ class Raft:
                 self.term,
                 index=previous,
                 log_term=self.log.term_at(previous),
-                commit=self.commit_index,
+                commit=self._announced_commit(),
                 entries=entries if count == len(entries) else entries[:count],
             )
         )
         progress.sent(previous + count, size + count * ENTRY_OVERHEAD_BYTES)
         if not progress.probing:
-            progress.commit_appended = min(self.commit_index, previous + count)
+            progress.commit_appended = min(self._announced_commit(), previous + count)
         return count
 
     def _follow(self, leader_id: int) -> None:
@@ -1024,16 +1028,20 @@ class Raft:
         """Tell a follower that an entry which it awaits is committed, or is on the leader's disk."""
         has_news = progress.needs_notice(self._commit_for(progress))
         settled = max(progress.vouched, self.commit_index)
-        if progress.awaits_between(settled, self._persisted_index) and self._may_vouch(progress):
-            self._vouched, has_news = self._persisted_index, True
+        durable = min(self._persisted_index, self.notice_limit)
+        if progress.awaits_between(settled, durable) and self._may_vouch(progress):
+            self._vouched, has_news = durable, True
         if has_news:
             self._send_committed(progress)
 
     def _commit_for(self, progress: Progress) -> int:
         """Return the commit index up to which a follower can use a notice that is sent now."""
         if progress.probing or self.semantics < COMMIT_NOTICE_SEMANTICS:
-            return min(self.commit_index, progress.match)
-        return min(self.commit_index, progress.next - 1)
+            return min(self._announced_commit(), progress.match)
+        return min(self._announced_commit(), progress.next - 1)
+
+    def _announced_commit(self) -> int:
+        return min(self.commit_index, self.notice_limit)
 
     def _may_vouch(self, progress: Progress) -> bool:
         """A leader with a lease does not vouch, as its reads would wait for its own commit."""
@@ -1045,7 +1053,7 @@ class Raft:
         )
 
     def _send_committed(self, progress: Progress, read_index: int = 0, context: int = 0) -> None:
-        progress.commit_sent = min(progress.match, self.commit_index)
+        progress.commit_sent = min(progress.match, self._announced_commit())
         vouched = progress.vouched = self._vouched if self._may_vouch(progress) else 0
         if read_index > self._commit_for(progress):
             progress.add_awaited(read_index)
@@ -1056,7 +1064,7 @@ class Raft:
                 progress.peer,
                 self.term,
                 index=read_index,
-                log_term=self.commit_index,
+                log_term=self._announced_commit(),
                 commit=progress.commit_sent,
                 hint_index=min([self._persisted_index, *self._matches()]),
                 hint_term=vouched,
@@ -1093,7 +1101,7 @@ class Raft:
         self._ready.messages.append(self._heartbeat(peer, progress))
 
     def _heartbeat(self, peer: int, progress: Progress) -> Message:
-        progress.commit_sent = min(progress.match, self.commit_index)
+        progress.commit_sent = min(progress.match, self._announced_commit())
         return Message(
             HEARTBEAT,
             self.node_id,

@@ -38,6 +38,16 @@ def test_a_later_message_follows_the_notification_of_the_write() -> None:
         assert [subscriber.reply()[2] for _ in range(2)] == [b"incrby", b"written"]
 
 
+def test_a_later_message_follows_that_of_a_script() -> None:
+    with Zones() as zones:
+        leader = zones.leader()
+        subscriber = InlineClient(leader)
+        subscriber("SUBSCRIBE news")
+        write_ahead_of_the_leader(zones, "EVAL \"redis.call('PUBLISH', 'news', 'a') return 1\" 0")
+        leader.call("PUBLISH", "news", "b")
+        assert [subscriber.reply()[2] for _ in range(2)] == [b"a", b"b"]
+
+
 def test_the_write_survives_the_leader() -> None:
     with Zones() as zones:
         leader = zones.leader()

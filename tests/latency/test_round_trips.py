@@ -64,6 +64,12 @@ def test_reads_do_not_wait_for_other_clients_writes() -> None:
     assert median(times[::2]) == ms(1, 0)
 
 
+def test_a_script_that_publishes_takes_a_second_round_trip_at_a_follower() -> None:
+    with Zones() as zones:
+        script = "EVAL \"return redis.call('PUBLISH', 'news', 'a')\" 0"
+        assert zones.time_ms(zones.followers()[0], script) == ms(2, 1)
+
+
 def test_lease_reads_need_no_round_trip_while_followers_write() -> None:
     with Zones("--read-consistency", "lease") as zones:
         leader = zones.leader()

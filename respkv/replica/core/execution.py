@@ -224,6 +224,9 @@ class Executor:
             has_rest = len(speculation.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             answer_forward(replica, origin, ENDED)
+            # What the client publishes after its reply must follow its scripts' messages.
+            if any([len(outcome.messages) > 0 for outcome in speculation.outcomes]):
+                replica.raft.notice_limit = min(replica.raft.notice_limit, speculation.index - 1)
         entry = replica.raft.propose(replica.keyspace.now_ms, payload, kind, node)
         if (entry.term, entry.index) != (speculation.term, speculation.index):
             raise InvariantViolation(
@@ -294,6 +297,7 @@ class Executor:
             client, _, _, _, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
                 notifier.publish(channel, message, to_shard)
+                replica.log_writer.touch(replica)  # a follower's commit notice has waited for this
             if client is None:
                 continue
             if kind == LOCAL:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.consensus.raft import Raft
+from respkv.consensus.raft import UNLIMITED, Raft
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.speculation import Speculation
 
@@ -100,4 +100,6 @@ class KeyspaceState:
 
     def _enter(self, value: int) -> None:
         self.value = value
+        if value != SPECULATIVE:
+            self._raft.notice_limit = UNLIMITED
         self.update_reads(False)

@@ -1,4 +1,4 @@
-"""Decides how long a wave grows, and when the next one begins (`DESIGN.md`, "Waves")."""
+"""Decides how long a wave grows, and when the next one begins (see `replica/DESIGN.md`)."""
 
 from typing import Final
 
