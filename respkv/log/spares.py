@@ -2,18 +2,26 @@
 
 Syncing a zeroed or recycled file takes about half as long as a sync that also extends the file.
 Preallocation also detects a full disk long before a client write needs the space (rule 9).
+
+`Opening` and `Recycling` are the parts of the WAL's work on segments that wait for the disk. They
+touch no state of the log, so threads can run them.
 """
 
 import errno
+from collections.abc import Callable
+from contextlib import closing, suppress
 from typing import Final
 
 from respkv.log.files import File, FileSystem, join
+from respkv.log.records import SegmentHeader, pack_segment_header
+from respkv.log.segment import segment_name
 
 SPARES_TARGET: Final = 2
 # Linux caches a write as one folio, and each later write into it visits all of its blocks.
 ZERO_BYTES_PER_STEP: Final = 256 << 10
 _PREFIX: Final = "spare-"
 _UNFINISHED: Final = "spare.new"
+_UNFINISHED_SEGMENT: Final = "segment.new"
 DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)
 
 
@@ -70,11 +78,15 @@ class Spares:
         """The number of spares."""
         return len(self.names)
 
-    def add(self, path: str) -> None:
-        """Turn a synced file of a segment's size into a spare; the caller syncs the directory."""
+    def rename(self, path: str) -> str:
+        """Give a synced file of a segment's size the name of a spare, and return that for `add`."""
         self._last_number += 1
         name = f"{_PREFIX}{self._last_number}"
         self._fs.rename(path, join(self._directory, name))
+        return name
+
+    def add(self, name: str) -> None:
+        """Make a renamed file available to `take`."""
         self.names.append(name)
         if not self.wanted:
             self.full = False
@@ -113,8 +125,7 @@ class Spares:
             OSError: filling failed for a reason other than a full disk.
         """
         if failure is None:
-            self.add(path)
-            self._fs.sync_directory(self._directory)
+            self.add(self.rename(path))  # not synced: a power loss costs only this spare
             return
         self._fs.remove(path)
         if not is_disk_full(failure):
@@ -125,3 +136,84 @@ class Spares:
         """Set `full` if there is no disk space to replace the spares that have been used."""
         missing = SPARES_TARGET - len(self.names)
         self.full = self._fs.free_bytes(self._directory) < missing * self._segment_bytes
+
+
+class Opening:
+    """A new segment. Once its `calls` have succeeded, its name and its header are durable.
+
+    The calls may run in any order, or concurrently. They raise `DiskFull` if they leave no file.
+    """
+
+    def __init__(
+        self, fs: FileSystem, directory: str, header: SegmentHeader, checkpoint: list[bytes]
+    ) -> None:
+        self.header = header
+        self.checkpoint = checkpoint  # the records of its first batch
+        self.path = join(directory, segment_name(header.number))
+        self.file: File
+        self.calls: list[Callable[[], None]] = []
+        self._fs = fs
+        self._directory = directory
+
+    def plan(self, spares: Spares, segment_bytes: int) -> None:
+        """Take a spare if one fits, and set `calls`."""
+        if self.header.size == segment_bytes and spares.take(self.path):
+            self.calls = [self._write_header, self._sync_directory]
+        else:
+            # A large batch is about to fill a larger segment, so zeroing is unnecessary.
+            self.calls = [lambda: self._create(zeroes=self.header.size <= segment_bytes)]
+
+    def _write_header(self) -> None:
+        self.file = self._fs.open_log(self.path)
+        try:
+            self.file.write_at(0, pack_segment_header(self.header))
+        except OSError as error:
+            self.file.close()
+            if not is_disk_full(error):
+                raise
+            self._fs.remove(self.path)  # freeing its space is worth more than its preallocation
+            raise self._no_space(error) from None
+        self.file.datasync()
+
+    def _create(self, zeroes: bool) -> None:
+        """The file is renamed at full size, so a short segment is damage."""
+        unfinished = join(self._directory, _UNFINISHED_SEGMENT)
+        try:
+            with closing(self._fs.open(unfinished, create=True)) as file:
+                if zeroes:
+                    fill_with_zeros(file, self.header.size)
+                else:
+                    file.allocate(self.header.size)
+                file.write_at(0, pack_segment_header(self.header))
+                file.datasync()
+            self._fs.rename(unfinished, self.path)
+        except OSError as error:
+            with suppress(OSError):
+                self._fs.remove(unfinished)
+            if is_disk_full(error):
+                raise self._no_space(error) from None
+            raise
+        self._sync_directory()
+        self.file = self._fs.open_log(self.path)
+
+    def _sync_directory(self) -> None:
+        self._fs.sync_directory(self._directory)
+
+    def _no_space(self, error: OSError) -> DiskFull:
+        return DiskFull(error.errno, "no disk space for a new log segment", self.path)
+
+
+class Recycling:
+    """Segments that have left the log and have been renamed, though not durably yet."""
+
+    def __init__(self, fs: FileSystem, directory: str) -> None:
+        self.spares: list[str] = []  # names
+        self.obsolete: list[str] = []  # paths
+        self._fs = fs
+        self._directory = directory
+
+    def run(self) -> None:
+        """Delete the obsolete files, and make all renames durable."""
+        for path in self.obsolete:
+            self._fs.remove(path)
+        self._fs.sync_directory(self._directory)

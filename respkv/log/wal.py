@@ -37,23 +37,25 @@ from respkv.log.records import (
     pack_batch,
     pack_configuration,
     pack_entry_head,
-    pack_segment_header,
 )
 from respkv.log.recovery import Recovery
 from respkv.log.segment import Segment, segment_name
-from respkv.log.spares import DiskFull, Spares, fill_with_zeros, is_disk_full
-from respkv.steps import Steps, finish
+from respkv.log.spares import SPARES_TARGET, DiskFull, Opening, Recycling, Spares, is_disk_full
+from respkv.steps import Steps, failure_of, finish
 
 SEGMENT_BYTES: Final = 16 << 20
 FIRST_SEGMENT_BYTES: Final = 1 << 20  # small, as a new log has no spare and must start quickly
 CACHE_BYTES: Final = 4 << 20  # of committed entries that a node's replicas keep in memory
 _SEGMENT_BYTES_MIN: Final = 2 * FIRST_BATCH_AT
 _BATCH_OVERHEAD: Final[int] = BATCH_HEADER.size + BATCH_ALIGNMENT
-_UNFINISHED: Final = "segment.new"
 _NONE: Final[list[Entry]] = []
 
 # A pending record: kind, partition, two kind-specific numbers, entries, position in the batch.
 _Added = tuple[int, LoggedPartition, int, int, list[Entry], int]
+
+
+def _bytes_before_batches(checkpoint: list[bytes]) -> int:
+    return FIRST_BATCH_AT + _BATCH_OVERHEAD + sum(map(len, checkpoint))
 
 
 class Wal:
@@ -150,7 +152,7 @@ class Wal:
             self._current = SegmentFile(fs, join(directory, last.name), last.salt)
             self._offset, self._file_bytes = last.end, last.size
         else:
-            self._begin_segment(1, 0)
+            self._roll(0)
             self.sync()
         if not identity:
             write_identity(fs, directory)
@@ -230,10 +232,12 @@ class Wal:
             )
         self.add_entries(partition, entries)
 
-    def write(self, stage: bool = False) -> int:
+    def write(self, stage: bool = False, may_roll: bool = True) -> int:
         """Write all added records as one batch and return its LSN; the batch is not durable yet.
 
-        With `stage`, the write may be deferred to the sync that must follow.
+        With `stage`, the write may be deferred to the sync that must follow. Without `may_roll`,
+        return 0 if the caller must first sync or begin a segment. A batch that is larger than a
+        segment always gets its own here, since it could grow while the caller waits.
 
         Raises:
             DiskFull: the records remain pending, and the next call writes them.
@@ -243,7 +247,9 @@ class Wal:
             raise OSError(errno.EIO, "an earlier write or sync of the log failed")
         if self._unwritten:
             self._put_batch(stage)
-        if self._offset + self._batch_bytes() > self._file_bytes:
+        if not self.has_room():
+            if not (may_roll or (self.is_synced and self._needs_own_segment())):
+                return 0
             self._roll(self._batch_bytes())
         lsn = self.next_lsn
         for added in self._added:
@@ -260,10 +266,14 @@ class Wal:
         self._sealed = False
         return lsn
 
-    def would_sync(self) -> bool:
-        """Return whether `write` would first sync earlier batches, since their segment is full."""
-        is_full = self._offset + self._batch_bytes() > self._file_bytes
-        return is_full and self.durable_lsn < self.next_lsn - 1
+    def has_room(self) -> bool:
+        """Return whether the next batch fits into the current segment."""
+        return self._offset + self._batch_bytes() <= self._file_bytes
+
+    @property
+    def is_synced(self) -> bool:
+        """Whether all batches that were written are durable."""
+        return self.durable_lsn == self.next_lsn - 1
 
     @property
     def added_bytes(self) -> int:
@@ -280,7 +290,7 @@ class Wal:
 
     def seal(self) -> None:
         """Append an empty batch that declares the last one durable, so damage to it is detected."""
-        if not self._sealed and not self._records and self.durable_lsn == self.next_lsn - 1:
+        if not self._sealed and not self._records and self.is_synced:
             with contextlib.suppress(DiskFull):  # a missing seal does no harm
                 self.write()
                 self._sealed = True
@@ -405,12 +415,17 @@ class Wal:
 
     # --- segments ----------------------------------------------------------------------------
 
-    def roll(self) -> bool:
-        """Close the current segment, so that the next checkpoints can free it.
+    @property
+    def is_worth_rolling(self) -> bool:
+        """Whether the current segment has entries, which checkpoints can free once it is closed."""
+        return bool(self._segments[-1].pins)
 
-        Call this between batches. Return False if there is no disk space for another segment.
+    def roll(self) -> bool:
+        """Close the current segment if that is worth it, and wait for the disk.
+
+        Return False if there is no disk space for another segment.
         """
-        if self._segments[-1].pins:
+        if self.is_worth_rolling:
             try:
                 self._roll(0)
             except DiskFull:
@@ -418,108 +433,120 @@ class Wal:
         return True
 
     def _roll(self, batch_bytes: int) -> None:
-        # A sync of the new segment would not make batches in the old one durable.
-        self.sync()
-        try:
-            self._begin_segment(self._segments[-1].number + 1, batch_bytes)
-        except DiskFull:
-            self._found_full()
-            raise
-        except OSError:
-            self._failed = True
-            raise
-        self._spares.check_disk_space()
-        if self._spares.full:
-            self._found_full()
+        if not self.is_synced:
+            self.sync()
+        opening = self.begin_roll(batch_bytes)
+        failures = [failure_of(call) for call in opening.calls]
+        self.end_roll(opening, failures)
 
-    def _begin_segment(self, number: int, batch_bytes: int) -> None:
-        fs, directory = self._fs, self._directory
-        records = [record for state in self._partitions.values() for record in state.checkpoint()]
-        overhead = FIRST_BATCH_AT + _BATCH_OVERHEAD
-        needed = overhead + sum(map(len, records)) + batch_bytes
-        name = segment_name(number)
-        path = join(directory, name)
-        size = self._segment_bytes
-        if not self._segments:
-            size = min(size, FIRST_SEGMENT_BYTES)
-        if needed > size or size < self._segment_bytes or not self._spares.take(path):
-            size = max(needed, size)
-            self._make_segment(path, size)
-        file = fs.open_log(path)
-        segment = Segment(name, size)
-        segment.salt = fs.random_salt()
-        segment.first_lsn = self.next_lsn
-        header = SegmentHeader(number, segment.salt, size, self.next_lsn)
-        try:
-            file.write_at(0, pack_segment_header(header))
-        except OSError as error:
-            if not is_disk_full(error):
-                raise
-            file.close()
-            fs.remove(path)  # freeing its space is worth more than its preallocation
-            raise DiskFull(error.errno, "no disk space for a new log segment", path) from None
-        file.datasync()
-        fs.sync_directory(directory)
+    def begin_roll(self, batch_bytes: int = 0) -> Opening:
+        """Begin the next segment. The caller runs its `calls`, and then calls `end_roll`.
+
+        Records may be added meanwhile, but not written: the header names the next batch.
+
+        Raises:
+            InvariantViolation: the log is not synced, which the header would declare.
+        """
+        if self._failed or not self.is_synced:
+            raise InvariantViolation("a segment begins before the previous one is synced")
+        checkpoint = self._checkpoint()
+        number, size = 1, min(self._segment_bytes, FIRST_SEGMENT_BYTES)
         if self._segments:
+            number, size = self._segments[-1].number + 1, self._segment_bytes
+        size = max(size, _bytes_before_batches(checkpoint) + batch_bytes)
+        header = SegmentHeader(number, self._fs.random_salt(), size, self.next_lsn)
+        opening = Opening(self._fs, self._directory, header, checkpoint)
+        opening.plan(self._spares, self._segment_bytes)
+        return opening
+
+    def end_roll(self, opening: Opening, failures: list[OSError | None]) -> None:
+        """Continue in the new segment, given the outcome of each of its calls.
+
+        Raises:
+            DiskFull: the log can be used, and the next `write` tries again.
+            OSError: the log can no longer be trusted; the node must stop.
+        """
+        for failure in failures:
+            if failure is not None and not isinstance(failure, DiskFull):
+                self._failed = True
+                raise failure
+        for failure in failures:
+            if failure is not None:
+                self._found_full()
+                raise failure
+        header, is_first = opening.header, not self._segments
+        if not is_first:
             self.sync_file.close()
             self._segments[-1].end = self._offset
-        self.sync_file = file
+        segment = Segment(segment_name(header.number), header.size)
+        segment.salt, segment.first_lsn = header.salt, header.first_lsn
         self._segments.append(segment)
-        self._current = SegmentFile(fs, path, segment.salt)
-        self._offset, self._file_bytes = FIRST_BATCH_AT, size
-        self._write_batch(records, len(records), False)
+        self.sync_file = opening.file
+        self._current = SegmentFile(self._fs, opening.path, header.salt)
+        self._offset, self._file_bytes = FIRST_BATCH_AT, header.size
+        self._write_batch(opening.checkpoint, len(opening.checkpoint), False)
+        if not is_first:
+            self._spares.check_disk_space()
+            if self._spares.full:
+                self._found_full()
 
-    def _make_segment(self, path: str, size: int) -> None:
-        """Create a segment synchronously; it is renamed at full size, so a short one is damage."""
-        unfinished = join(self._directory, _UNFINISHED)
-        file = self._fs.open(unfinished, create=True)
-        try:
-            # A large batch is about to fill it, so zeroing is unnecessary
-            if size > self._segment_bytes:
-                file.allocate(size)
-            else:
-                fill_with_zeros(file, size)
-            file.datasync()
-            self._fs.rename(unfinished, path)
-        except OSError as error:
-            with contextlib.suppress(OSError):
-                self._fs.remove(unfinished)
-            if is_disk_full(error):
-                raise DiskFull(error.errno, "no disk space for a new log segment", path) from None
-            raise
-        finally:
-            file.close()
+    def _checkpoint(self) -> list[bytes]:
+        return [record for state in self._partitions.values() for record in state.checkpoint()]
+
+    def _needs_own_segment(self) -> bool:
+        return _bytes_before_batches(self._checkpoint()) + self._batch_bytes() > self._segment_bytes
 
     def closed_segments(self) -> list[str]:
         """Return the names of all segments but the current one, oldest first."""
         return [segment.name for segment in self._segments[:-1]]
 
-    def recycle(self, obsolete: list[str] | None = None) -> None:
-        """Recycle or delete the oldest segments whose entries are covered by durable snapshots.
-
-        On return, the snapshot records written so far are durable, so the caller may also remove
-        older snapshot files. Deleting takes long, so the caller may collect the names in `obsolete`.
-        """
-        free = 0
-        while free < len(self._segments) - 1 and self._is_covered(self._segments[free]):
-            free += 1
-        needed_lsn = self._release_lsn
-        if free:
-            needed_lsn = max(needed_lsn, self._segments[-1].first_lsn)  # LSN of the checkpoint
-        if self.durable_lsn < needed_lsn:
+    def recycle(self) -> None:
+        """Recycle or delete the segments that durable snapshots cover, and wait for the disk."""
+        if not self.may_recycle():
             self.sync()
-        for segment in self._segments[:free]:
+        recycling = self.begin_recycle()
+        recycling.run()
+        self.end_recycle(recycling)
+
+    def may_recycle(self) -> bool:
+        """Return whether all that replaces the covered segments is durable (rule 7)."""
+        needed_lsn = self._release_lsn
+        if self._covered_segments():
+            needed_lsn = max(needed_lsn, self._segments[-1].first_lsn)  # LSN of the checkpoint
+        return self.durable_lsn >= needed_lsn
+
+    def begin_recycle(self) -> Recycling:
+        """Remove the covered segments from the log; writing may continue.
+
+        The caller runs the result and calls `end_recycle`. It may then remove older snapshots.
+
+        Raises:
+            InvariantViolation: `may_recycle` does not hold.
+        """
+        if not self.may_recycle():
+            raise InvariantViolation("segments are recycled before their replacement is synced")
+        recycling, covered = Recycling(self._fs, self._directory), self._covered_segments()
+        missing = SPARES_TARGET - self._spares.count
+        for segment in covered:
             path = join(self._directory, segment.name)
-            if segment.size == self._segment_bytes and self._spares.wanted:
-                self._spares.add(path)
-            elif obsolete is None or self.full:
-                self._fs.remove(path)
+            if segment.size == self._segment_bytes and len(recycling.spares) < missing:
+                recycling.spares.append(self._spares.rename(path))
             else:
-                obsolete.append(f"segment-{segment.number}.new")
-                self._fs.rename(path, join(self._directory, obsolete[-1]))
-        if free:
-            del self._segments[:free]
-            self._fs.sync_directory(self._directory)
+                recycling.obsolete.append(join(self._directory, f"segment-{segment.number}.new"))
+                self._fs.rename(path, recycling.obsolete[-1])
+        del self._segments[: len(covered)]
+        return recycling
+
+    def end_recycle(self, recycling: Recycling) -> None:
+        """Use the new spares. Until now, a power loss could have given them their old names."""
+        for name in recycling.spares:
+            self._spares.add(name)
+
+    def _covered_segments(self) -> list[Segment]:
+        count = 0
+        while count < len(self._segments) - 1 and self._is_covered(self._segments[count]):
+            count += 1
+        return self._segments[:count]
 
     def _is_covered(self, segment: Segment) -> bool:
         for partition, pin in segment.pins.items():

@@ -5,6 +5,7 @@ the disk counts as full once the *reserve* for them is all that is free.
 """
 
 import logging
+from functools import partial
 from typing import Final
 
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
@@ -29,7 +30,8 @@ class DiskSpace:
     """Divides a node's free disk space between the WAL and the reserve."""
 
     def __init__(self, node: Node, segment_bytes: int) -> None:
-        self.allows_spare = True  # whether the WAL may preallocate another segment
+        self.is_filling = False  # a thread is zero-filling a spare segment
+        self._allows_spare = True  # whether the WAL may preallocate another segment
         self._node = node
         self._segment_bytes = segment_bytes
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
@@ -53,7 +55,7 @@ class DiskSpace:
         is_stalled = any([replica.store.records.is_stalled for replica in replicas])
         storage.is_full = free < reserve or is_stalled
         storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
-        self.allows_spare = (
+        self._allows_spare = (
             free >= reserve + self._segment_bytes
             or wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
         )
@@ -61,6 +63,19 @@ class DiskSpace:
             self._released_for_bytes = 0
         elif free < self._segment_bytes // 2:
             self._release_spare()
+        self.update_refusal()
+
+    def replenish_spares(self) -> None:
+        """Preallocate a segment on a thread, or refuse writes while the disk has no space for one."""
+        runtime = self._node.runtime
+        path = runtime.wal.begin_spare() if self._allows_spare and not self.is_filling else None
+        if path is not None:
+            self.is_filling = True
+            runtime.run_blocking(partial(runtime.wal.fill_spare, path), partial(self._filled, path))
+
+    def _filled(self, path: str, failure: OSError | None) -> None:
+        self.is_filling = False
+        self._node.runtime.wal.end_spare(path, failure)
         self.update_refusal()
 
     def _reserve(self) -> int:

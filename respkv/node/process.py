@@ -109,7 +109,6 @@ class Process:
         self._users_file = UsersFile(fs, self._directory)
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
-        self._is_filling = False  # a thread is zero-filling a spare segment
         self._is_freeing = False
         self._backup_state_write: asyncio.Future[None] | None = None
         self._cluster: ClusterCoordinator | None = None
@@ -227,29 +226,6 @@ class Process:
         self._tasks.discard(task)
         if not task.cancelled() and task.exception() is not None:
             self._runtime.fail(task.exception() or LogFailed("a background task failed"))
-
-    def _replenish_spares(self) -> None:
-        """Preallocate zeroed segments, or refuse writes while the disk has no space for one.
-
-        A slow disk takes seconds to fill a segment, so a thread does it while ticks and heartbeats
-        continue.
-        """
-        if self._is_filling or not self._disk_space.allows_spare:
-            return
-        path = None if self._stopping.is_set() else self._wal.begin_spare()
-        if path is not None:
-            self._is_filling = True
-            self.spawn(self._fill_spare(path))
-
-    async def _fill_spare(self, path: str) -> None:
-        failure = None
-        try:
-            await self._loop.run_in_executor(None, self._wal.fill_spare, path)
-        except OSError as error:
-            failure = error
-        self._is_filling = False
-        self._wal.end_spare(path, failure)
-        self._disk_space.update_refusal()
 
     async def _maintain_backups(self) -> None:
         """Trim the log that is kept for backups, and write their state on a thread."""
@@ -504,12 +480,12 @@ class Process:
                 await self._cluster.drain()
             ticks += 1
             self.node.turn_time = time.time()
-            if self._log_writer.idle:
-                self._wal.seal()
-            else:
+            if not self._log_writer.idle:
                 # Retry the records that did not fit on the disk. A command larger than the spare
                 # segments can hit a full disk even though all spares exist.
                 self._runtime.request_end_of_turn()
+            elif not self._stopping.is_set():
+                self._log_writer.seal()
             self._disk_watch.tick()
             self._damage_watch.tick()
             if self._cluster is not None:
@@ -533,8 +509,8 @@ class Process:
             self.node.checkpoints.tick()
             self._runtime.storage.trim_cache(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.
-            if ticks % 10 == 0 or not self._wal.full:
-                self._replenish_spares()
+            if (ticks % 10 == 0 or not self._wal.full) and not self._stopping.is_set():
+                self._disk_space.replenish_spares()
             if ticks % 10 == 0:
                 self._script_mark.remove()
                 close_due(self.node)
@@ -562,6 +538,8 @@ class Process:
             await self._cluster.leadership_transfer.before_stop()
             await redirect_clients_before_stop(self.node, self._cluster.partitions.router)
         self._close_listeners()
+        while self._disk_space.is_filling:
+            await asyncio.sleep(0.001)
         deadline = time.monotonic() + 5
         while not (self.node.loading or self._log_writer.idle) and time.monotonic() < deadline:
             await asyncio.sleep(0.001)
@@ -572,7 +550,7 @@ class Process:
             await self._cluster.close()
         self._runtime.close()
         # Closing the WAL releases the directory lock.
-        while self._is_filling or self._runtime.blocking_calls:
+        while self._runtime.blocking_calls:
             await asyncio.sleep(0.001)
         if self._backup_state_write is not None:
             await self._backup_state_write

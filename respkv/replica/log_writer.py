@@ -5,12 +5,13 @@ A sync costs about the same for 1 command as for 1,000, so throughput grows with
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.consensus.messages import Message
 from respkv.consensus.ready import Ready
 from respkv.entry import Entry
-from respkv.log.spares import DiskFull
+from respkv.log.spares import DiskFull, Opening, Recycling
 from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
 
@@ -82,6 +83,8 @@ class LogWriter:
         self._in_flight: _Written | None = None
         self._in_turn = False
         self._when_written: list[Callable[[], None]] = []
+        self._when_rolled: list[Callable[[], None]] = []
+        self._when_released: list[Callable[[], None]] = []  # see `_await_release`
 
     @property
     def wal(self) -> Wal:
@@ -93,12 +96,42 @@ class LogWriter:
         """Whether nothing waits to be written or synced."""
         return self._in_flight is None and not (self._has_records or self._touched or self._due)
 
-    def call_when_written(self, call: Callable[[], None]) -> None:
-        """Call `call` once all records added so far are written, though not necessarily synced."""
+    def roll(self, then: Callable[[], None]) -> None:
+        """Close the segment after the records added so far, disk space permitting; call `then`."""
         if self._has_records:
-            self._when_written.append(call)
+            self._when_written.append(partial(self._request_roll, then))
         else:
-            call()
+            self._request_roll(then)
+
+    def _request_roll(self, then: Callable[[], None]) -> None:
+        if self._wal.is_worth_rolling:
+            self._when_rolled.append(then)
+            self._runtime.request_end_of_turn()
+        else:
+            then()
+
+    def seal(self) -> None:
+        """Seal the log, which is `idle`. If the segment is full, the next one's header does so."""
+        if self._wal.has_room():
+            self._wal.seal()
+        elif self._wal.is_synced and not (self._wal.sealed or self._wal.full):
+            self._roll()
+
+    def recycle(self, then: Callable[[], None]) -> None:
+        """Free the covered segments; call `then` once older snapshots may be removed too.
+
+        Only the callback of `add_snapshot` may call this.
+        """
+        recycling = self._wal.begin_recycle()
+        self._runtime.run_blocking(recycling.run, partial(self._recycled, recycling, then))
+
+    def _recycled(
+        self, recycling: Recycling, then: Callable[[], None], failure: OSError | None
+    ) -> None:
+        if failure is not None:
+            raise failure
+        self._wal.end_recycle(recycling)
+        then()
 
     def touch(self, replica: LogClient) -> None:
         """Schedule `replica.flush()` and `replica.advance()` for the end of this turn."""
@@ -176,7 +209,7 @@ class LogWriter:
         if configuration:
             self._wal.add_configuration(partition, index, configuration)
         self._has_records = True
-        self._collected.then.append(then)
+        self._collected.then.append(partial(self._await_release, then))
         self._runtime.request_end_of_turn()
 
     def drop(self, replica: LogClient, then: Callable[[], None]) -> None:
@@ -187,7 +220,7 @@ class LogWriter:
         replica.last_added = replica.last_written = None
         self._wal.drop_partition(replica.partition)
         self._has_records = True
-        self._collected.then.append(then)
+        self._collected.then.append(partial(self._await_release, then))
         self._runtime.request_end_of_turn()
 
     def end_turn(self) -> None:
@@ -231,18 +264,27 @@ class LogWriter:
             self.syncing_lsn = 0
         written = self._in_flight
         if written is not None and written.lsn <= lsn:
-            self._in_flight = None
-            self._complete(written)
-            waiting, self._touched_when_synced = self._touched_when_synced, []
-            for replica in waiting:
-                self.touch(replica)
+            self._end_flight(written)
         if (self._due and not self._in_turn) or (
-            self._in_flight is None and (self._has_records or self._collected.messages)
+            self._in_flight is None
+            and (self._has_records or self._collected.messages or self._when_rolled)
         ):
             self._runtime.request_end_of_turn()
+        if self._when_released:
+            self._release()
+
+    def _end_flight(self, written: _Written) -> None:
+        self._in_flight = None
+        self._complete(written)
+        waiting, self._touched_when_synced = self._touched_when_synced, []
+        for replica in waiting:
+            self.touch(replica)
 
     def _write(self) -> None:
         if self._in_flight is not None:
+            return
+        if self._when_rolled:
+            self._roll()
             return
         written = self._collected
         if not self._has_records:
@@ -251,13 +293,13 @@ class LogWriter:
                 self._collected, self._spare = self._spare, written
                 self._complete(written)
             return
-        if not self.wait_for_sync and self._wal.would_sync():
-            self.sync_in_background()  # only writes wait for it, and not the event loop
-            return
         try:
-            written.lsn = self._wal.write(self.wait_for_sync)
+            written.lsn = self._wal.write(self.wait_for_sync, may_roll=False)
         except DiskFull:
             return  # the records wait for the next turn, and so do their replies
+        if not written.lsn:
+            self._roll()
+            return
         self._collected, self._spare = self._spare, written
         self._has_records = False
         for replica in written.replicas:
@@ -274,6 +316,54 @@ class LogWriter:
         else:
             self.unawaited_lsn = written.lsn
             self._complete(written)
+
+    def _roll(self) -> None:
+        """Take the next step towards a new segment: sync the current one, or open the next.
+
+        Either step is in flight like an empty batch, so proposals are bounded and stalls are seen.
+        """
+        step = self._in_flight = self._spare
+        self._proposed_us = self._runtime.monotonic_us()
+        if self.syncing_lsn or not self._wal.is_synced:
+            step.lsn = self.syncing_lsn or self._wal.next_lsn - 1
+            self.sync_in_background()
+            return
+        step.lsn = self.syncing_lsn = self._wal.next_lsn
+        opening = self._wal.begin_roll()
+        failures: list[OSError | None] = []
+        for call in opening.calls:
+            self._runtime.run_blocking(call, partial(self._opened, opening, failures))
+
+    def _opened(
+        self, opening: Opening, failures: list[OSError | None], failure: OSError | None
+    ) -> None:
+        failures.append(failure)
+        if len(failures) < len(opening.calls):
+            return
+        calls, self._when_rolled = self._when_rolled, []
+        try:
+            self._wal.end_roll(opening, failures)
+            self._runtime.request_end_of_turn()
+        except DiskFull:
+            if calls or not self._has_records:  # otherwise the next turn would only fail again
+                self._runtime.request_end_of_turn()
+        self.syncing_lsn = 0
+        self._end_flight(self._spare)
+        for then in calls:
+            then()
+
+    def _await_release(self, then: Callable[[], None]) -> None:
+        """Call `then` once a record that lets files be deleted is synced, under any policy."""
+        self._when_released.append(then)
+        self._release()
+
+    def _release(self) -> None:
+        if not self._wal.may_recycle():
+            self.sync_in_background()  # `synced` continues
+            return
+        calls, self._when_released = self._when_released, []
+        for then in calls:
+            then()
 
     def _complete(self, written: _Written) -> None:
         if written.messages:

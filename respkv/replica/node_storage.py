@@ -5,7 +5,6 @@ from typing import Final
 
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
-from respkv.log.directory import CHECKPOINTS_VERSION, write_identity
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
 from respkv.storage.prefetch import Prefetcher
@@ -32,8 +31,9 @@ class NodeStorage:
         self.scrub_passes = 0
         self.damage_found = 0
         self.damage_repairs = 0
+        self.has_new_format = False  # see `SavedStates.raising_format`
+        self.is_raising_format = False
         self._reserved: dict[int, FileSet] = {}
-        self._has_new_format = False
 
     def new_backing(self, partition: int) -> Backing:
         """Return the backing for the first keyspace of a replica."""
@@ -59,9 +59,3 @@ class NodeStorage:
             max(limit_bytes, min(least, self.budget.limit_bytes)), UNLIMITED - 1
         )
         self.budget.trim()
-
-    def raise_format(self) -> None:
-        """Make releases without checkpoints refuse the directory; call before the log needs one."""
-        if not self._has_new_format:
-            write_identity(self.volume.fs, self.volume.directory, CHECKPOINTS_VERSION)
-            self._has_new_format = True

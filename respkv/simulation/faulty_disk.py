@@ -107,6 +107,7 @@ class FaultyDisk:
         self.capacity = capacity
         self.used = 0
         self.operations = 0
+        self.syncs = 0  # of files and directories
         self.fail_next = 0  # errno that the next operation raises
         self.fail_at = -1  # number of the operation that fails; -1: none
         self.syncs_lie = False  # a planted fault: syncs report success and do nothing
@@ -119,6 +120,7 @@ class FaultyDisk:
     def operation(self, kind: str) -> None:
         """Count an operation, and crash or fail if a fault is scheduled for it."""
         self.operations += 1
+        self.syncs += kind.startswith("sync")
         if self.operations - 1 == self.crash_at:
             raise SimulatedCrash(f"crash at disk operation {self.crash_at} ({kind})")
         if self.operations - 1 == self.fail_at:

@@ -139,6 +139,7 @@ class Host(Runtime):
 
     def reset(self) -> None:
         """Discard all in-memory state, as a process restart does."""
+        self.background_syncs = 0  # those of `disk.syncs` that the event loop has not waited for
         self.current_client: Client | None = None
         self.before_replies: Callable[[], None] | None = None
         self._turn_requested = self._in_turn = False
@@ -224,6 +225,7 @@ class Host(Runtime):
 
         def complete() -> None:
             file.datasync()
+            self.background_syncs += 1
             self._turn_requested = self._in_turn = True
             self.log_writer.synced(lsn)
             self.end_turn()
@@ -258,7 +260,9 @@ class Host(Runtime):
         """Run a call after a random delay, and `then` after another; the node may crash in between."""
 
         def run() -> None:
+            before = self.disk.syncs
             failure = failure_of(call)
+            self.background_syncs += self.disk.syncs - before
             self.later(self.world.between(0, MILLISECOND), lambda: then(failure))
 
         self._use_disk(self.world.between(*self.sync_us), run)

@@ -301,7 +301,7 @@ class Machine(Host):
     def _tick(self) -> None:
         self.later(100 * MILLISECOND * 1000 // self.speed_per_mille, self._tick)
         if self.log_writer.idle:
-            self.wal.seal()
+            self.log_writer.seal()
         else:
             self.request_end_of_turn()  # retry writes that failed on a full disk
         self._disk_watch.tick()
@@ -312,18 +312,6 @@ class Machine(Host):
         self.world.count("disks full", bool(self.node.write_refusal))
         self.node.checkpoints.tick()
         self.storage.trim_cache(self.cache_bytes)
-        self._prepare_spare()
+        self._disk_space.replenish_spares()
         self.node.search.tick()
         self.node.close_answered()
-
-    def _prepare_spare(self) -> None:
-        """Prepare a spare segment, and refuse writes while there is no disk space for one."""
-        path = self.wal.begin_spare() if self._disk_space.allows_spare else None
-        if path is not None:
-            failure = None
-            try:
-                self.wal.fill_spare(path)
-            except OSError as error:
-                failure = error
-            self.wal.end_spare(path, failure)
-            self._disk_space.update_refusal()

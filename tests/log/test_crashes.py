@@ -9,6 +9,7 @@ from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_head
 from respkv.log.segment import segment_names
 from respkv.log.wal import Wal
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.steps import failure_of
 from tests.log.corpus import DIRECTORY, state_of
 from tests.log.spares import fill_spares
 
@@ -36,6 +37,17 @@ class Promises:
         self.dropped = False
 
 
+def write(wal: Wal) -> None:
+    """Write a batch as a node does. The concurrent calls for a new segment run in either order."""
+    while not wal.write(may_roll=False):
+        if wal.is_synced:
+            opening = wal.begin_roll()
+            calls = opening.calls[:: 1 if opening.header.number % 2 else -1]
+            wal.end_roll(opening, [failure_of(call) for call in calls])
+        else:
+            wal.sync()
+
+
 def scenario(disk: FaultyDisk, promises: Promises) -> None:
     """Write votes, conflicts and entries across segment boundaries; recycle and copy forward."""
     wal = open_wal(disk)
@@ -43,41 +55,44 @@ def scenario(disk: FaultyDisk, promises: Promises) -> None:
     quiet = [entry(index) for index in range(1, 4)]
     wal.add_entries(QUIET, quiet)
     wal.add_entries(LEAVING, quiet)
-    wal.write()
+    write(wal)
     wal.sync()
     for partition in (QUIET, LEAVING):
         promises.entries[partition] = {e.index: e for e in quiet}
-    index = 0
+    index, recycling = 0, None
     for term in range(1, 5):
         wal.add_hard_state(BUSY, term, term)
-        wal.write()
+        write(wal)
         wal.sync()
         promises.hard_state = (term, term)
         for _ in range(9):
             index += 1
             wal.add_entries(BUSY, [entry(index, term)])
-            wal.write()
+            write(wal)
             wal.sync()
             promises.entries[BUSY][index] = entry(index, term)
         wal.seal()
+        if recycling is not None:  # its thread has been slow
+            recycling.run()
+            wal.end_recycle(recycling)
         # The next leader replaces two entries, which are no longer guaranteed once it writes.
         del promises.entries[BUSY][index], promises.entries[BUSY][index - 1]
         index -= 2
         if term == 2:
             promises.dropping = True
             wal.drop_partition(LEAVING)
-            wal.write()
+            write(wal)
             wal.sync()
             promises.dropped = True
         if term >= 2:
             wal.add_snapshot(BUSY, index - 2, promises.entries[BUSY][index - 2].term)
-            wal.write()
+            write(wal)
             wal.sync()
             promises.covered = index - 2
-            wal.recycle()
+            recycling = wal.begin_recycle()
             if QUIET in wal.pinning():
                 wal.copy_forward(QUIET, quiet)
-                wal.write()
+                write(wal)
                 wal.recycle()
                 assert QUIET not in wal.pinning()
             fill_spares(wal)
@@ -169,6 +184,22 @@ def test_the_scenario_recycles_copies_forward_and_outgrows_segments() -> None:
     assert LEAVING not in wal.recovered
     assert segment_names(disk, DIRECTORY)[0] > "wal-0000000000000003"
     check(disk.after_kill(), promises)
+
+
+def test_a_recycled_segment_gets_no_new_header_while_it_may_get_its_old_name_back() -> None:
+    """Durability rule 7: a segment with the header of another number would be refused."""
+    for seed in range(20):
+        disk = FaultyDisk(SeededRng(seed))
+        wal = open_wal(disk)
+        wal.add_entries(BUSY, [entry(1)])
+        wal.write()
+        wal.roll()
+        wal.add_snapshot(BUSY, 1, 1)
+        wal.write()
+        wal.sync()
+        assert wal.begin_recycle().spares
+        wal.begin_roll().calls[0]()
+        assert open_wal(disk.after_power_loss()).recovered[BUSY].snapshot_index == 1
 
 
 def test_stale_batches_of_a_recycled_segment_are_never_valid() -> None:

@@ -1,5 +1,6 @@
 """A single replica on a faulty disk, with its turns and its clock driven by the test."""
 
+from collections.abc import Callable
 from typing import Any
 
 from respkv import commands  # noqa: F401  (importing it declares them)
@@ -12,7 +13,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.node_storage import NodeStorage
 from respkv.replica.recovery import recovering_replica
 from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import Steps, finish
+from respkv.steps import Steps, failure_of, finish
 from respkv.wire.run import encode_command
 
 SEGMENT_BYTES = 4096
@@ -97,6 +98,12 @@ class OneVoter(Clock):
         """Run all steps without yielding."""
         finish(steps)
 
+    def run_blocking(
+        self, call: Callable[[], None], then: Callable[[OSError | None], None]
+    ) -> None:
+        """Run the call at once."""
+        then(failure_of(call))
+
     def replies_ready(self, client: Client) -> None:
         """Do nothing: the clients record their replies."""
 
@@ -134,7 +141,7 @@ class OneVoter(Clock):
         """Advance one heartbeat interval, as a node does."""
         self.now += 100
         if self.log_writer.idle:
-            self.wal.seal()
+            self.log_writer.seal()
         else:
             self.request_end_of_turn()
         self.replica.tick()

@@ -305,7 +305,7 @@ class NodeRuntime(Runtime):
         self._seal_requested = False
         try:
             if self.log_writer.idle and not self._closed:
-                self.wal.seal()
+                self.log_writer.seal()
         except BaseException as error:
             self.fail(error)
 

@@ -151,7 +151,7 @@ class CheckpointScheduler:
         is_routine = self.cause == DUE and not isinstance(self._config["snapshot-log-bytes"], int)
         # Free the current segment too. On a full disk, that would use up the room for deletions.
         if not runtime.storage.is_full and (not is_routine or runtime.wal.is_low_on_space()):
-            runtime.log_writer.call_when_written(lambda: self._resume(runtime.wal.roll()))
+            runtime.log_writer.roll(lambda: self._resume(True))
             yield from self._waiting()
         ok = True
         for manager in managers:

@@ -202,8 +202,9 @@ class Checkpointer:
         needs_file = self.keeps_snapshots
         try:
             self.rewritten_bytes = yield from checkpoint.writing(state.checkpoint)
+            self._close_checkpoint()
             if not needs_file:
-                self._storage.raise_format()
+                yield from self._saved.raising_format()
         except OSError as error:
             if isinstance(error, FileNotFoundError):
                 self._saved.is_suspect = True
@@ -213,7 +214,6 @@ class Checkpointer:
             logger.error("checkpoint of partition %d failed: %s", state.partition, why)
             self._fail()
             return
-        self._close_checkpoint()
         if state.index > self._saved.base.index:
             digests: list[str] = []
             if takes_digest:
@@ -243,7 +243,7 @@ class Checkpointer:
                 self._answer_served(True)
             yield PAUSED
         yield from self._hooks.before_truncating(state.partition, state.index)
-        self.record(state, b"", self.job.wake)
+        self.record(state, b"", lambda: None)
         while self._saved.durable_index < state.index:
             yield PAUSED
         logger.debug(
@@ -263,13 +263,21 @@ class Checkpointer:
         if state.index >= saved.base.index:
             saved.base = state
 
+        def is_new() -> bool:
+            return state.index > saved.durable_index and not saved.is_closed
+
         def durable() -> None:
-            if state.index > saved.durable_index and not saved.is_closed:
-                replica.log_writer.wal.recycle(None if self._is_urgent else saved.file_set.obsolete)
-                saved.durable_index = replica.snapshot_index = state.index
+            if is_new():
+                replica.snapshot_index = max(replica.snapshot_index, state.index)
                 replica.log_writer.touch(replica)  # lets it compact its in-memory log
-                saved.remove_older()
+                replica.log_writer.recycle(recycled)
             then()
+
+        def recycled() -> None:
+            if is_new():
+                saved.durable_index = state.index
+                saved.remove_older()
+                self.job.wake()
 
         replica.log_writer.add_snapshot(
             state.partition, state.index, state.term, durable, configuration

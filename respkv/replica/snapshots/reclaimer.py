@@ -8,6 +8,7 @@ from respkv.replica.snapshots.checkpointer import Checkpointer, Reason
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.saved_states import SavedStates
+from respkv.steps import Work
 from respkv.storage.compaction import GOAL_RATIO, START_RATIO, compacting, needs_compaction
 from respkv.storage.damage import is_shortage
 
@@ -169,12 +170,18 @@ class Reclaimer:
             and not saved.pinned
             and saved.has_checkpoint(saved.base)
         ):
+            if not runtime.storage.has_new_format:
+                if not self.deletion.is_running:
+                    self.deletion.start(self._raising_format(), lambda: True, lambda: None)
+                return
             if saved.has_snapshot(saved.base):
-                try:
-                    runtime.storage.raise_format()
-                except OSError as error:
-                    if is_shortage(error):
-                        return
-                    raise
                 saved.remove_snapshot(saved.base)
             saved.snapshot_used_ms = None
+
+    def _raising_format(self) -> Work[None]:
+        try:
+            if not self._replica.runtime.storage.is_raising_format:  # nothing would wake this job
+                yield from self._saved.raising_format()
+        except OSError as error:
+            if not is_shortage(error):
+                raise

@@ -12,6 +12,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.damage import LogDamaged
+from respkv.log.directory import CHECKPOINTS_VERSION, write_identity
 from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read_snapshot, snapshots
 from respkv.log.spares import is_disk_full
 from respkv.replica.runtime import Runtime
@@ -67,7 +68,7 @@ class SavedStates:
         export_in_child: ChildExport | None,
     ) -> None:
         self.base = base  # the log begins after it, once the WAL's record of that is durable
-        self.durable_index = base.index  # of the last such record that is
+        self.durable_index = base.index  # of the last such record whose segments are recycled
         self.pinned: list[int] = []  # the indexes of the states that are being read
         self.file_set = file_set
         self.is_closed = False
@@ -99,6 +100,19 @@ class SavedStates:
     def manifest_bytes(self) -> int:
         """Return the size of the last manifest, which has the state outside the databases."""
         return self._volume.size_of(self.base.checkpoint)
+
+    def raising_format(self) -> Work[None]:
+        """Make releases without checkpoints refuse the directory; run before the log needs one."""
+        storage, volume = self._runtime.storage, self._volume
+        while storage.is_raising_format:  # for another partition
+            yield PAUSED
+        if not storage.has_new_format:
+            storage.is_raising_format = True
+            try:
+                yield partial(write_identity, volume.fs, volume.directory, CHECKPOINTS_VERSION)
+            finally:
+                storage.is_raising_format = False
+            storage.has_new_format = True
 
     def remove_older(self) -> None:
         """Remove the states before the durable one, unless they are pinned."""
