@@ -25,7 +25,7 @@ def segments(machine: Machine) -> list[int]:
 
 @pytest.mark.parametrize("awaits_syncs", [True, False], ids=["always", "everysec"])
 def test_segments_checkpoints_compaction_and_transfers_sync_in_the_background(awaits_syncs):
-    with SimulatedReplicatedCluster() as group:
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as group:
         machines = [node.machine for node in group.nodes]
         for machine in machines:
             machine.quick_syncs = 0
@@ -45,7 +45,9 @@ def test_segments_checkpoints_compaction_and_transfers_sync_in_the_background(aw
         write(150)
         group.cut(lagging)
         write(150)
+        client.pipeline("SAVE")  # the entries after it must fit into one segment
         group.heal()
+        group.advance(2)
         write(150)
         assert list(map(syncs_on_loop, machines)) == before
         assert lagging.machine.snapshot_managers[0].installed
