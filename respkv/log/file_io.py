@@ -127,8 +127,19 @@ class DirectFile:
     def write_at(self, offset: int, data: bytes) -> None:
         """Write all of `data` to the page cache, or raise OSError."""
         self.write_staged()
-        self._cached.write_at(offset, data)
-        self._written = self._end = -1
+        if offset != self._end or len(data) > BLOCK:
+            self._written = self._returned_end = self._end = -1
+            self._cached.write_at(offset, data)
+            return
+        # Direct writes have evicted this block. To write a part of it, the kernel would read it.
+        self.stage_at(offset, data)
+        base, blocks = self.staged()
+        try:
+            self._cached.write_at(base, bytes(blocks))
+        except OSError:
+            self._written = self._returned_end = self._end = -1
+            raise
+        self.staged_written()
 
     def stage_at(self, offset: int, data: bytes) -> None:
         """Buffer `data` until the next sync."""

@@ -17,7 +17,7 @@ from respkv.storage.table import Table
 START_RATIO: Final = 1.5
 GOAL_RATIO: Final = 1.38
 SMALL_FILES_MAX: Final = 16  # each restart leaves one
-TALLIED_PER_STEP: Final = 16_384
+TALLIED_PER_STEP: Final = 2_048
 STEP_COST: Final = 512 << 10  # see `Table.in_files`; about a millisecond
 STEP_COST_MAX: Final = 16 * STEP_COST
 COST_PER_APPENDED_BYTE: Final = 16  # a step grows with the writes since the last, to keep up

@@ -79,6 +79,18 @@ def test_unsynced_data_is_not_in_the_file(tmp_path: Path) -> None:
     file.close()
 
 
+def test_a_seal_reaches_the_file_at_once_and_as_whole_blocks(tmp_path: Path) -> None:
+    """The kernel would read the rest of a partly written block from the disk."""
+    path = filled(tmp_path / "wal", b"o")
+    file = opened(path)
+    file.stage_at(BLOCK - 7, b"batch")
+    file.datasync()
+    file.write_at(BLOCK - 2, b"seal")
+    assert path.read_bytes()[BLOCK - 8 : 2 * BLOCK + 1] == b"obatchseal" + bytes(BLOCK - 2) + b"o"
+    assert not file.staged()[1]
+    file.close()
+
+
 def test_an_inline_sync_does_not_rely_on_the_sync_process_having_written(tmp_path: Path) -> None:
     path = filled(tmp_path / "wal", b"\0")
     file = opened(path)
