@@ -75,8 +75,9 @@ def _replicated(directory: Path, policy: str, units: int) -> None:
     with _three_nodes(directory, policy, replicated=True) as cluster:
         leader = cluster.leader_of("key").port
         follower = next(node.port for node in cluster.nodes if node.port != leader)
-        load.run_workloads([partial(_connect, leader)], lambda _: 0, units)
-        load.run_workloads([partial(_connect, follower)], lambda _: 0, units // 2)
+        everywhere = [partial(_connect, node.port) for node in cluster.nodes]
+        load.run_workloads([partial(_connect, leader)], lambda _: 0, units // 2)
+        load.run_workloads(everywhere, lambda key: slot_of(key) % len(everywhere), units)
         load.run_blocked(partial(_connect, follower), units // 2)
 
 

@@ -960,9 +960,12 @@ class Raft:
         self._send(APPEND_REPLY, leader_id, index=index, after_sync=True)
 
     def _unsynced_index(self) -> int:
-        """Return the last index if that entry is the leader's and waits for the disk, or else 0."""
+        """Return the last index if that entry is the leader's and waits for the disk, or else 0.
+
+        A member whose disk is full reports none, so that the leader stops sending.
+        """
         is_waiting = self._persisted_index < self.log.last_index and self.log.last_term == self.term
-        return self.log.last_index if is_waiting else 0
+        return self.log.last_index if is_waiting and self.accepts_transfer else 0
 
     def _reject_append(self, message: Message) -> None:
         """Reject with a hint of the last entry that could match, to skip terms (paper 5.3, end)."""

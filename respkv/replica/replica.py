@@ -34,11 +34,20 @@ from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry, parse_entry
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
-from respkv.replica.batch import AWAITED_READ, LOCAL, PROPOSED, REFUSED, SENT, Batch, count_commands
+from respkv.replica.batch import (
+    AWAITED_READ,
+    LOCAL,
+    PROPOSED,
+    REFUSED,
+    RUNNING,
+    SENT,
+    Batch,
+    count_commands,
+)
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor, may_run_ahead
-from respkv.replica.core.forwarding import Forwarder
+from respkv.replica.core.forwarding import Forwarder, announce_end
 from respkv.replica.core.routing import ROUTED
 from respkv.replica.core.wave_timing import WaveTiming
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
@@ -494,6 +503,9 @@ class Replica(WritePath):
 
     def _end_growth(self, length_before: int) -> None:
         self._wave_timing.is_growing = False
+        for batch in self.proposals.sealed:
+            if batch.is_announced and batch.state != RUNNING:  # the wave has not reached it
+                announce_end(self, batch)
         if self._wave_timing.batches_left and len(self.state.wave) > length_before:
             self.log_writer.touch(self)
 

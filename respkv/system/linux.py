@@ -12,7 +12,7 @@ import subprocess
 import sys
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -133,7 +133,7 @@ class Linux(Posix):
         if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_THP_DISABLE, *arguments):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
-    def use_huge_pages(self) -> None:
+    def use_huge_pages(self) -> Iterator[float]:
         if not self._wants_huge_pages:
             return
         with suppress(OSError):
@@ -142,11 +142,14 @@ class Linux(Posix):
                     return
             with open("/proc/self/smaps", "rb", buffering=0) as file:
                 mappings = _ANONYMOUS_MAPPING.findall(file.read())
-            madvise = _libc.madvise
+            madvise, page = _libc.madvise, _HUGE_PAGE_KB << 10
             for start, size_kb, resident_kb in mappings:
                 if int(size_kb) >= _HUGE_PAGE_KB and int(resident_kb) >= _DENSE * int(size_kb):
-                    size = ctypes.c_size_t(int(size_kb) << 10)
-                    madvise(ctypes.c_void_p(int(start, 16)), size, _MADV_COLLAPSE)
+                    first = -(-int(start, 16) // page) * page
+                    for at in range(first, int(start, 16) + (int(size_kb) << 10) - page + 1, page):
+                        began = time.monotonic()
+                        madvise(ctypes.c_void_p(at), ctypes.c_size_t(page), _MADV_COLLAPSE)
+                        yield time.monotonic() - began
 
     def resident_bytes(self) -> int:
         with open("/proc/self/statm", "rb") as file:

@@ -6,7 +6,7 @@ import signal
 import subprocess
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
@@ -175,8 +175,12 @@ class System(ABC):
     def share_heap(self) -> None:
         """Make all threads allocate from one heap; call it before any thread starts."""
 
-    def use_huge_pages(self) -> None:
-        """Move this process's densely used memory to huge pages; the system may ignore this."""
+    def use_huge_pages(self) -> Iterator[float]:
+        """Move this process's densely used memory to huge pages; the system may ignore this.
+
+        Yield the seconds that each page has taken, during which other threads may have waited.
+        """
+        yield from ()
 
     def disable_huge_pages(self) -> None:
         """Keep this process and its children from getting transparent huge pages.

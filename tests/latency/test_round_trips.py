@@ -4,6 +4,7 @@ from statistics import median
 
 import pytest
 
+from respkv.simulation import machine
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster
@@ -18,6 +19,12 @@ REQUESTS = {
     "once": (lambda number: [f"RESPKV.ONCE client{number} 1 {SCRIPT}"], (1, 1)),
     "pipeline": (lambda _: ["GET a", "SET a 1", SCRIPT, "GET a"], (1, 1)),
 }
+
+
+@pytest.fixture(autouse=True)
+def _large_segments(monkeypatch) -> None:
+    """A new segment takes a sync of its own."""
+    monkeypatch.setattr(machine, "SEGMENT_BYTES", 1 << 20)
 
 
 def ms(round_trips: float, syncs: float):

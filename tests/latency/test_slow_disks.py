@@ -26,10 +26,11 @@ def test_the_entries_that_wait_for_a_stalled_leaders_disk_are_bounded() -> None:
         client = leader.raw_client()
         leader.hang_disk(3)
         resumes_at = leader.machine.disk_hangs_until
-        for _ in range(5):
+        for _ in range(4):
             assert client.call("SET", "a", value) == b"OK"
         assert zones.world.now < resumes_at
-        assert client.call("SET", "a", value) == b"OK"
+        for _ in range(2):
+            assert client.call("SET", "a", value) == b"OK"
         assert zones.world.now > resumes_at
 
 

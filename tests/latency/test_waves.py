@@ -48,7 +48,7 @@ def test_a_call_blocks_and_is_served_within_a_wave(group, blocks_at) -> None:
         (nodes[blocks_at], "BLPOP list 0"),
         (nodes[2], SCRIPT),
         (nodes[2], "RPUSH list a b"),
-        (nodes[1], "EVAL \"return redis.call('LRANGE', KEYS[1], 0, -1)\" 1 list"),
+        (nodes[2], "EVAL \"return redis.call('LRANGE', KEYS[1], 0, -1)\" 1 list"),
     )
     assert (pusher.reply(), last.reply()) == (2, [b"b"])
     assert blocked.reply() == [b"list", b"a"]
@@ -60,7 +60,7 @@ def test_notifications_of_a_wave_are_in_order_and_wait_for_its_commit(group) -> 
     leader.call("CONFIG", "SET", "notify-keyspace-events", "K$")
     subscriber = InlineClient(leader)
     subscriber("SUBSCRIBE __keyspace@0__:count")
-    send_as_one_wave(group, (one, SCRIPT), (other, "SET count 7"), (one, SCRIPT))
+    send_as_one_wave(group, (one, SCRIPT), (other, "SET count 7"), (other, SCRIPT))
     began = group.world.now
     assert [subscriber.reply()[2] for _ in range(3)] == [b"incrby", b"set", b"incrby"]
     assert group.world.now - began > ROUND_TRIP_MS * MILLISECOND

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import threading
 from typing import Final
 
 from respkv.config import Config
@@ -12,6 +13,7 @@ logger = logging.getLogger("respkv")
 CHECK_SECONDS: Final = 1.0
 GROWTH_BYTES_MIN: Final = 8 << 20
 GROWTH_SHARE_MIN: Final = 16  # a pass walks all page tables
+PAUSE_FACTOR: Final = 8  # the event loop may wait for each page, so the pages are spread out
 
 
 def apply_disable_thp(config: Config) -> None:
@@ -36,7 +38,17 @@ async def keep_using_huge_pages() -> None:
         await asyncio.sleep(CHECK_SECONDS)
         resident = system.resident_bytes()
         if resident - converted >= max(GROWTH_BYTES_MIN, converted // GROWTH_SHARE_MIN):
-            await asyncio.to_thread(system.use_huge_pages)
+            stop = threading.Event()
+            try:
+                await asyncio.to_thread(_convert, stop)
+            finally:
+                stop.set()
             converted = system.resident_bytes()
         else:
             converted = min(converted, resident)
+
+
+def _convert(stop: threading.Event) -> None:
+    for seconds in system.use_huge_pages():
+        if stop.wait(PAUSE_FACTOR * seconds):
+            return

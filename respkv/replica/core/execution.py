@@ -34,9 +34,9 @@ from respkv.replica.batch import (
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
-from respkv.replica.core.forwarding import answer_forward
+from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
-from respkv.replica.protocol.forward import BEGUN, ENDED, Origin, with_origin
+from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
@@ -145,17 +145,12 @@ class Executor:
                 apply_entry(replica.keyspace, entry, None, None)
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
-        if batch.origin is not None:
-            answer_forward(replica, batch.origin, ENDED)
+        announce_end(replica, batch)
 
     def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
-        """Add a batch to the wave, and notify the follower that sent it.
-
-        If the batch crashes this process, that follower then does not send it to the next leader.
-        """
-        if batch.origin is not None:
-            answer_forward(replica, batch.origin, BEGUN)
-            self._runtime.send_messages()
+        """Add a batch to the wave, and notify the follower that sent it."""
+        if batch.origin is not None and not batch.is_announced:
+            announce_run(replica, batch, batch.origin)
         if not replica.is_ahead:
             if self.libraries_before_run.version != replica.keyspace.libraries.version:
                 self.libraries_before_run = replica.keyspace.libraries.copy()
@@ -204,6 +199,7 @@ class Executor:
         batch, effects = speculation.batch, speculation.effects
         replica.raft.is_held = False
         speculation.is_logged = True
+        announce_end(replica, batch)
         if batch.reports_changes:
             replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
@@ -211,8 +207,6 @@ class Executor:
         if replica.state.is_lost:  # to damage: the wave is discarded with the keyspace
             replica.state.mark_lost()
             batch.state = QUEUED
-            if batch.origin is not None:
-                answer_forward(replica, batch.origin, ENDED)
             return False
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
@@ -223,7 +217,6 @@ class Executor:
             results = encode_results(speculation.outcomes, batch)
             has_rest = len(speculation.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
-            answer_forward(replica, origin, ENDED)
             # What the client publishes after its reply must follow its scripts' messages.
             if any([len(outcome.messages) > 0 for outcome in speculation.outcomes]):
                 replica.raft.notice_limit = min(replica.raft.notice_limit, speculation.index - 1)

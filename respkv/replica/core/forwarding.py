@@ -14,6 +14,7 @@ from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.log_writer import PACE_US
 from respkv.replica.protocol.forward import (
     BEGUN,
+    ENDED,
     LOST_REFUSAL,
     REFUSED,
     UNPACED_MAX,
@@ -143,7 +144,8 @@ class Forwarder:
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
             else:
                 self.arrived.append(message)
-                replica.log_writer.touch(replica)
+                if not replica.state.wave:  # otherwise the batch waits for the wave's commit
+                    replica.log_writer.touch(replica)
         refusal = self.window.refusal_of(message)
         if refusal:
             answer_forward(replica, message, REFUSED, refusal)
@@ -153,9 +155,10 @@ class Forwarder:
         return any([message.is_speculative for message in self.arrived])
 
     def queue_arrived(self, replica: ReplicaBase) -> None:
-        """Queue the followers' batches behind those that are queued already."""
+        """Queue the followers' batches behind the others, by sender: see `announce_run`."""
         arrived, self.arrived = self.arrived, []
-        for message in arrived:
+        batches: list[Batch] = []
+        for message in _by_sender(arrived) if len(arrived) > 2 else arrived:
             if message.term != replica.leading_term:
                 continue  # its sender will resend it to the next leader
             batch = Batch(self._proposals.current.serial - 1, QUEUED)
@@ -167,6 +170,8 @@ class Forwarder:
             else:
                 batch.payload.append(message.payload)
             self._proposals.append(batch)
+            batches.append(batch)
+        for batch in batches:
             replica.propose_in_order(batch)
 
     def refuse_queued(self, replica: ReplicaBase) -> None:
@@ -192,6 +197,35 @@ class Forwarder:
         for batch in self._proposals.sealed:
             if batch.origin is not None and not batch.is_in_flight:
                 batch.items, batch.origin = [], None
+
+
+def _by_sender(messages: list[Forward]) -> list[Forward]:
+    groups: dict[int, list[Forward]] = {}
+    for message in messages:
+        groups.setdefault(message.sender, []).append(message)
+    return [message for group in groups.values() for message in group]
+
+
+def announce_run(replica: ReplicaBase, batch: Batch, origin: Forward) -> None:
+    """Tell a follower that its batch begins to run, and so do those that directly follow it.
+
+    If one of them crashes this process, the follower does not send them to the next leader.
+    """
+    sealed = replica.proposals.sealed
+    for each in sealed[sealed.index(batch) :]:
+        message = each.origin
+        if message is None or message.sender != origin.sender:
+            break
+        each.is_announced = True
+        answer_forward(replica, message, BEGUN)
+    replica.runtime.send_messages()
+
+
+def announce_end(replica: ReplicaBase, batch: Batch) -> None:
+    """Tell a follower that its batch is no longer about to run, if it was."""
+    if batch.is_announced and batch.origin is not None:
+        answer_forward(replica, batch.origin, ENDED)
+    batch.is_announced = False
 
 
 def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:

@@ -8,7 +8,7 @@ from respkv.replica.runtime import Runtime
 TURN_US_MAX: Final = 20_000  # a wave takes no further batch in this turn
 WAVE_BYTES_MAX: Final = 8 << 20  # nor at all, once its entries are this large
 PAUSE_DIVISOR: Final = 8  # the pause after a wave is this fraction of the wave's commit time
-PAUSE_US_MIN: Final = 1_000  # timers are too coarse for a shorter pause
+PAUSE_US_MIN: Final = 250  # the timer that ends a pause may take a millisecond
 PAUSE_US_MAX: Final = 25_000
 
 
