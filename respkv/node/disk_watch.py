@@ -47,7 +47,7 @@ class DiskWatch:
         is_hold_over = pending_ms >= limit_ms + node.config["cluster-hold-ms"]
         for replica in node.replicas():
             if self.is_stalled and not replica.leads:
-                # Without acknowledgements the leader stops sending entries, so nothing is applied.
+                # Without acknowledgements, the leader soon stops sending entries.
                 replica.refusals.refuse_all(STALLED_ERROR)
                 if is_hold_over:
                     replica.leave()

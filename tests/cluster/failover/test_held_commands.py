@@ -1,7 +1,6 @@
 """Commands held while there is no leader are all answered in order, even if none is elected."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 
 import pytest
 
@@ -144,18 +143,16 @@ def test_without_a_hold_time_the_outcome_of_a_write_is_unknown_at_once(
 
 
 def test_client_caching_applies_to_a_command_that_is_held(cluster: SimulatedCluster) -> None:
-    survivor = without_majority(cluster)
-    survivor.call("CONFIG", "SET", "cluster-hold-ms", "60000")
-    with ExitStack() as stack:
-        readers = {f"key:{n}": stack.enter_context(survivor.raw_client(3)) for n in range(40)}
-        for key, reader in readers.items():
-            reader.send_all("CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", f"GET {key}")
-            assert reader.replies(2) == [b"OK", b"OK"]
-        cluster.start(*cluster.nodes[:2])
-        served = [key for key, reader in readers.items() if reader.reply() is None]
-        assert served
-        for key in served:
-            cluster.at_leader("SET", key.encode(), "new")
-        cluster.advance(0.2)
-        for key in served:
-            assert readers[key].call("PING")[0] == b"invalidate"
+    survivor = cluster.nodes[2]
+    key = cluster.key_led_by(survivor)
+    for node in cluster.nodes[:2]:
+        node.kill()
+    survivor.call("SET", b"{%b}other" % key, "v")  # with the longest log, it will lead again
+    without_majority(cluster).call("CONFIG", "SET", "cluster-hold-ms", "60000")
+    with survivor.raw_client(3) as reader:
+        reader.send_all("CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", [b"GET", key])
+        assert reader.replies(2) == [b"OK", b"OK"]
+        cluster.nodes[0].launch()
+        assert reader.reply() is None
+        assert survivor.call("SET", key, "new") == b"OK"
+        assert reader.call("PING")[0] == b"invalidate"

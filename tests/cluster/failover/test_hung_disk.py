@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
 from respkv.simulation.world import SECOND
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -9,12 +10,14 @@ from tests.harness.wait import wait_until
 HANGS_SECONDS = 20
 
 
-def test_writes_resume_within_three_seconds_when_the_leaders_disk_hangs() -> None:
+def test_writes_go_on_while_a_leader_with_a_hung_disk_is_replaced() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
         leader.hang_disk(HANGS_SECONDS)
         began = cluster.world.now
-        assert [follower.call("INCR", "n") for _ in range(5)] == [1, 2, 3, 4, 5]
+        for number in range(1, 6):
+            assert follower.call("INCR", "n") == number
+            cluster.advance(0.4)
         assert cluster.world.now - began < 3 * SECOND
         assert "alarm disk_stalled: an fsync of the log has taken" in leader.log_text()
         assert (leader.info()["role"], leader.info()["ready"]) == ("slave", "0")
@@ -59,8 +62,8 @@ def test_clients_of_a_follower_with_a_hung_disk_do_not_wait_for_ever(command: st
             wait_until(hung.blocked_clients)
         hung.hang_disk(HANGS_SECONDS)
         with leader.raw_client() as writer:
-            for _ in range(150):  # more than the leader sends without an acknowledgement
-                writer.call("INCR", "n")
+            for _ in range(5):  # more than the leader sends without an acknowledgement
+                writer.call("SET", "n", bytes(IN_FLIGHT_BYTES_MAX // 4))
         if command.startswith("GET"):
             client.send_all(command)
         cluster.advance(1)

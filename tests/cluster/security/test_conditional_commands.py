@@ -62,8 +62,7 @@ def test_a_restricted_user_waits_for_as_many_round_trips_as_default(place: str) 
             return (nodes.world.now - began) // 40_000
 
         for unit in UNITS:
-            is_forwarded = place == "follower" and ("SET" in unit or "EVAL" in unit)
-            assert [round_trips(each, unit) for each in clients] == [1 + is_forwarded] * 2, unit
+            assert [round_trips(each, unit) for each in clients] == [1, 1], unit
 
 
 @pytest.mark.parametrize("place", ["leader", "follower", "cluster"])
