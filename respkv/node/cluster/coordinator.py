@@ -8,7 +8,13 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.cluster.addresses import bound_hosts, listening_host, node_info, set_addresses
+from respkv.cluster.addresses import (
+    bound_hosts,
+    is_loopback_host,
+    listening_host,
+    node_info,
+    set_addresses,
+)
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.client_ids import client_ids
 from respkv.cluster.initial_cluster import InitialCluster, Member
@@ -425,6 +431,7 @@ class ClusterCoordinator:
         host, announced = hosts_to_dial(member, peer_info, bool(self.membership.own_address))
         bus_port = peer_info.get("bus_port") or member.bus_port
         wants_tls = peer_info.get("tls_links", False)
+        self.node.runtime.has_remote_peers |= not is_loopback_host(host)
         self.network.set_peer(
             number, member.node_id, host, bus_port, announced, *seen_at, wants_tls=wants_tls
         )

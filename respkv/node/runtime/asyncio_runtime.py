@@ -142,11 +142,12 @@ class NodeRuntime(Runtime):
             self.request_end_of_turn()
 
     def start_sync(self, lsn: int) -> None:
-        """Sync the WAL: inline if that is fast and delays no reads, else in the background."""
+        """Sync the WAL: inline if that is fast and could delay nothing else, or in the background."""
         self.send_messages()  # followers write and sync in parallel with the leader
         if (
             not self.log_writer.wait_for_sync  # everysec: one sync covers a second of writes
             or self.has_readers
+            or self.has_remote_peers
             or self.wal.written_bytes > STAGED_BYTES_MAX
             or self._quick_syncs < QUICK_SYNCS_MIN
         ):
