@@ -47,7 +47,7 @@ from respkv.replica.batch import (
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor, may_run_ahead
-from respkv.replica.core.forwarding import Forwarder, announce_end
+from respkv.replica.core.forwarding import Forwarder, announce_end, may_forward
 from respkv.replica.core.routing import ROUTED
 from respkv.replica.core.wave_timing import WaveTiming
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
@@ -442,7 +442,8 @@ class Replica(WritePath):
         timing = self._wave_timing
         if self._forwarder is not None and self.leading_term and self._has_waiting_scripts():
             self._begin_wave()
-        if self.proposals.has_unproposed and not self.redirects:
+        has_leader = self.leading_term != 0 or may_forward(self)
+        if self.proposals.has_unproposed and has_leader and not self.redirects:
             if self.leading_term == 0:
                 self.proposals.split_mixed()
             waiting = self.proposals.unproposed()

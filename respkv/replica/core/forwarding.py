@@ -57,15 +57,9 @@ class Forwarder:
 
     def forward(self, replica: ReplicaBase, batch: Batch) -> bool:
         """Send a batch to the leader; return False while no leader would accept it."""
-        raft = replica.raft
-        if (
-            raft.role != FOLLOWER
-            or not raft.leader_id
-            or replica.applied_term != raft.term
-            or replica.state.is_lost
-        ):
+        if not may_forward(replica):
             return False
-        batch.mark_sent(raft.term, self.window.next_number())
+        batch.mark_sent(replica.raft.term, self.window.next_number())
         self._sent_us = replica.runtime.monotonic_us()
         self._send(replica, batch)
         return True
@@ -197,6 +191,17 @@ class Forwarder:
         for batch in self._proposals.sealed:
             if batch.origin is not None and not batch.is_in_flight:
                 batch.items, batch.origin = [], None
+
+
+def may_forward(replica: ReplicaBase) -> bool:
+    """Return whether the replica follows a leader that would accept its batches."""
+    raft = replica.raft
+    return (
+        raft.role == FOLLOWER
+        and raft.leader_id != 0
+        and replica.applied_term == raft.term
+        and not replica.state.is_lost
+    )
 
 
 def _by_sender(messages: list[Forward]) -> list[Forward]:
