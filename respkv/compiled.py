@@ -177,7 +177,7 @@ def use_source() -> None:
         RuntimeError: a compiled module has already been imported.
     """
     for finder in [each for each in sys.meta_path if isinstance(each, CompiledModules)]:
-        loaded = [name for name in sys.modules if finder.find_spec(name)]
+        loaded = [name for name in list(sys.modules) if finder.find_spec(name)]
         if loaded:
             raise RuntimeError(
                 f"{loaded[0]} is internal and was imported as compiled code, which cannot be "

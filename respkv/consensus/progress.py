@@ -90,11 +90,17 @@ class Progress:
             return False
         return self.awaited[bisect_right(self.awaited, after)] <= last
 
-    def needs_notice(self, commit_index: int) -> bool:
-        """Forget the awaited entries up to an index; return whether their commit is news to it."""
-        index = 0
-        while self.awaited and self.awaited[0] <= commit_index:
-            index = self.awaited.pop(0)
+    def needs_notice(self, usable_index: int, commit_index: int) -> bool:
+        """Forget the awaited entries up to `usable_index`; return whether their commit is news.
+
+        One stands for all later ones that are committed, so a follower that is down costs nothing.
+        """
+        awaited = self.awaited
+        if awaited[0] > commit_index:
+            return False
+        usable, committed = bisect_right(awaited, usable_index), bisect_right(awaited, commit_index)
+        index = awaited[usable - 1] if usable else 0
+        del awaited[: max(usable, committed - 1)]
         return index > max(self.commit_appended, min(self.vouched, self.match))
 
     def probe(self, next_index: int) -> None:

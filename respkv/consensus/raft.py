@@ -423,8 +423,7 @@ class Raft:
             return self.commit_index != commit_index
         self._advance_commit()
         for progress in self._followers.all:
-            if progress.awaited:
-                self._notify_awaited(progress)
+            self._notify_awaited(progress)
         return self.commit_index != commit_index or self.has_messages()
 
     def compact(self, index: int) -> None:
@@ -485,8 +484,7 @@ class Raft:
         if self.role == LEADER:
             for progress in self._followers.all:
                 self._send_appends(progress.peer, progress)
-                if progress.awaited:
-                    self._notify_awaited(progress)
+                self._notify_awaited(progress)
             if self._transfer_to:
                 self._advance_transfer()
         ready = self._ready
@@ -1029,7 +1027,9 @@ class Raft:
 
     def _notify_awaited(self, progress: Progress) -> None:
         """Tell a follower that an entry which it awaits is committed, or is on the leader's disk."""
-        has_news = progress.needs_notice(self._commit_for(progress))
+        if not progress.awaited:
+            return
+        has_news = progress.needs_notice(self._commit_for(progress), self.commit_index)
         settled = max(progress.vouched, self.commit_index)
         durable = min(self._persisted_index, self.notice_limit)
         if progress.awaits_between(settled, durable) and self._may_vouch(progress):

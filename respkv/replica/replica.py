@@ -271,6 +271,12 @@ class Replica(WritePath):
         """Handle a peer going down or coming up."""
         self._blocked.node_changed(self, node, up)
 
+    def peer_restarted(self, node: int) -> None:
+        """Probe where a restarted peer's log ends: it may have lost entries that it acknowledged."""
+        self._delayed = [message for message in self._delayed if message.sender != node]
+        if self.raft.follower_restarted(node):
+            self.log_writer.touch(self)
+
     def client_closed(self, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
         self._blocked.client_closed(self, client)

@@ -100,6 +100,19 @@ def test_each_awaited_commit_is_reported_without_the_followers_disk() -> None:
     assert group[2].persisted_index < first == group[2].commit_index
 
 
+def test_the_notices_for_a_follower_that_is_down_do_not_pile_up() -> None:
+    group = led()
+    group.cut(3)
+    group.propose(1)
+    group.settle()
+    group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
+    for _ in range(10):
+        group.propose(1)
+        group.settle()
+        group[1].broadcast_commit()
+    assert group[1]._followers.progress[3].awaited == [group[1].commit_index]
+
+
 def test_a_follower_whose_disk_stalls_keeps_getting_entries() -> None:
     group = led()
     for _ in range(3 * STALLED_AFTER_TICKS):

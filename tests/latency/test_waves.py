@@ -5,7 +5,7 @@ import pytest
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.latency.waves import WaveCluster
+from tests.latency.waves import wave_cluster
 from tests.latency.zones import SCRIPT
 from tests.simulation.few_seeds import run_until_exercised
 
@@ -106,6 +106,60 @@ def test_a_transaction_publishes_only_once_it_is_committed(group) -> None:
     assert group.world.now - began > ROUND_TRIP_MS * MILLISECOND
 
 
+def test_a_tracked_transaction_in_front_of_a_script_keeps_tracking(group) -> None:
+    leader = group.leader()
+    writer, reader = InlineClient(leader), InlineClient(leader)
+    reader.pipeline("HELLO 3", "CLIENT TRACKING ON")
+    writer.send_all("SET k 1")
+    group.advance(0.005)
+    reader.send_all("MULTI", "GET k", "SET other x", "EXEC")
+    group.advance(0.005)
+    InlineClient(leader)(SCRIPT)
+    assert reader.replies(4)[-1] == [b"1", b"OK"]
+    leader.call("SET", "k", "2")
+    assert reader("PING") == [b"invalidate", [b"k"]]
+
+
+def test_a_watch_in_a_lost_wave_records_the_version_of_its_second_run(group) -> None:
+    leader, (one, other) = group.leader(), group.followers()
+    leader.call("CONFIG", "SET", "cluster-hold-ms", "10000")
+    other.call("SET", "k", "0")
+    watcher = InlineClient(leader)
+    group.cut(leader, inbound=False)
+    InlineClient(one).send_all("INCR k")
+    group.advance(0.03)
+    watcher.send_all("SET a 1", "WATCH k")
+    group.advance(0.005)
+    InlineClient(leader).send_all(SCRIPT)
+    group.advance(0.005)
+    one.kill()
+    one.launch()
+    group.advance(4)
+    group.heal(settle=False)
+    assert watcher.replies(2) == [b"OK", b"OK"]
+    other.call("SET", "k", "100")
+    assert watcher.pipeline("MULTI", "SET k 1", "EXEC")[-1] is None
+
+
+def test_a_follower_that_loses_its_log_tail_during_a_script_catches_up(group) -> None:
+    """Its acknowledgement, which the script has delayed, must not count after its restart."""
+    leader, follower = group.leader(), group.followers()[0].machine
+    leader.call("CONFIG", "SET", "busy-reply-threshold", "100")
+    follower.log_writer.wait_for_sync = False  # as with `appendfsync everysec`
+    follower.disk.after_power_loss = follower.disk.durable_image
+    leader.machine.step_time = lambda: 100 * MILLISECOND
+    InlineClient(leader).send_all("SET k 1")
+    group.advance(0.005)
+    InlineClient(leader).send_all('EVAL "while true do end" 0')
+    group.advance(0.1)
+    follower.crash(power_loss=True)
+    follower.boot()
+    group.advance(2)
+    assert leader.call("SCRIPT", "KILL") == b"OK"
+    group.advance(0.2)
+    assert InlineClient(leader).pipeline("SET k 2", "WAIT 2 2000") == [b"OK", 2]
+
+
 def test_a_wave_goes_on_after_a_script_that_was_preempted(group) -> None:
     leader, (one, other) = group.leader(), group.followers()
     long_script, steps = 'EVAL "for i = 1, 300000 do end" 0', []
@@ -121,4 +175,4 @@ def test_waves_under_faults() -> None:
     def is_exercised(counts) -> bool:
         return counts["plain batches run ahead"] > 0 and counts["states lost"] > 0
 
-    run_until_exercised(WaveCluster, 40, is_exercised, times=1)
+    run_until_exercised(wave_cluster, 40, is_exercised, times=1)

@@ -7,7 +7,7 @@ run ahead, in a wave. The scripts and plain commands increment one counter, whos
 unique and must grow in real time. Each reply is followed at once by a read at another node.
 """
 
-from typing import Any
+import sys
 
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
@@ -30,20 +30,26 @@ TIMEOUT = 3 * SECOND
 class _Counter(Probe):
     """A connection with one request in flight at a time. It ends at a timeout or a crash."""
 
-    def __init__(self, cluster: "WaveCluster", node: SimulatedNode, is_reader: bool) -> None:
+    def __init__(self, checker: "_Checker", node: SimulatedNode, is_reader: bool) -> None:
         super().__init__(node)
+        self.incarnation = node.incarnation
         self.sent_at = 0  # of the request in flight
-        self._cluster = cluster
+        self._checker = checker
         self._is_reader = is_reader
         self._floor = 0  # the highest reply before that request
         if not is_reader:
             node.world.after(MILLISECOND, self.request)
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether the connection is closed, or its process is gone."""
+        return self.is_closed or not self.node.alive or self.node.incarnation != self.incarnation
+
     def request(self) -> None:
         """Read or increment the counter, unless a request is in flight."""
         world = self.node.world
-        if not (self.is_closed or self.sent_at or self._cluster.is_stopped):
-            self.sent_at, self._floor = world.now, self._cluster.highest
+        if not (self.has_ended or self.sent_at or self._checker.faults.over):
+            self.sent_at, self._floor = world.now, self._checker.highest
             self.send("GET waves" if self._is_reader else COMMANDS[world.happens(500)])
 
     def data_received(self, data: bytes) -> None:
@@ -52,42 +58,39 @@ class _Counter(Probe):
             reply, self.sent_at = self._replies.popleft(), 0
             if self._is_reader:
                 if reply is None or isinstance(reply, bytes):
-                    self._cluster.check_read(int(reply or 0), self._floor)
+                    self._checker.check_read(int(reply or 0), self._floor)
                 continue
             if isinstance(reply, int):
-                self._cluster.check_increment(reply, self._floor)
+                self._checker.check_increment(reply, self._floor)
             self.node.world.after(self.node.world.between(0, 150) * MILLISECOND, self.request)
 
 
-class WaveCluster(Cluster):
-    """A replicated group with two more clients at each node."""
+class _Checker:
+    """Keeps a writer and a reader at each node until the faults are healed, and checks their replies."""
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed, 0, SHAPES)
-        self.faults.is_distant = True
-        self.world.count("seeds with five voters", self.size == 5)
+    def __init__(self, cluster: Cluster) -> None:
+        self.world, self.faults, self._nodes = cluster.world, cluster.faults, cluster.nodes
         self.highest = 0
         self._seen: set[int] = set()
-        self._is_checked = share_of(seed) != "shortages"  # eviction may remove the counter
+        self._is_checked = share_of(self.world.seed) != "shortages"  # eviction may remove the key
         self._counters: dict[tuple[int, bool], _Counter] = {}  # by node, and whether it reads
-        self.world.after(SECOND, self._connect)
 
-    @property
-    def is_stopped(self) -> bool:
-        """Whether the faults are healed; the other clients check the recovery."""
-        return self.faults.over
-
-    def _connect(self) -> None:
-        if self.is_stopped:
+    def connect(self) -> None:
+        """Replace the connections that have ended or timed out, now and periodically."""
+        if self.faults.over:
             return
-        for node in self.nodes.values():
+        for node in self._nodes.values():
             for is_reader in (False, True):
                 client = self._counters.get((node.id, is_reader))
-                if client is not None and 0 < client.sent_at < self.world.now - TIMEOUT:
+                if (
+                    client
+                    and not client.has_ended
+                    and 0 < client.sent_at < self.world.now - TIMEOUT
+                ):
                     client.close()
-                if node.booted and (client is None or client.is_closed):
+                if node.booted and (client is None or client.has_ended):
                     self._counters[node.id, is_reader] = _Counter(self, node, is_reader)
-        self.world.after(200 * MILLISECOND, self._connect)
+        self.world.after(200 * MILLISECOND, self.connect)
 
     def check_increment(self, reply: int, floor: int) -> None:
         """Fail if an increment has seen a state that lacks an acknowledged one."""
@@ -107,13 +110,19 @@ class WaveCluster(Cluster):
             raise Violation(f"a read returned {value} after a client had seen {floor}")
         self.highest = max(self.highest, value)
 
-    def node_died(self, node: Any, power_loss: bool) -> None:
-        """Reset the node's counter clients too."""
-        super().node_died(node, power_loss)
-        for is_reader in (False, True):
-            if (node.id, is_reader) in self._counters:
-                self._counters.pop((node.id, is_reader)).wire.reset()
+
+def wave_cluster(seed: int) -> Cluster:
+    """Return a distant, replicated group. It is no subclass, so that it also runs compiled."""
+    cluster = Cluster(seed, 0, SHAPES)
+    cluster.faults.is_distant = True
+    cluster.world.count("seeds with five voters", cluster.size == 5)
+    cluster.world.after(SECOND, _Checker(cluster).connect)
+    return cluster
 
 
 def main() -> int:
-    return run_seeds("tests waves", WaveCluster, 60, SHOWN)
+    return run_seeds("tests waves", wave_cluster, 60, SHOWN)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

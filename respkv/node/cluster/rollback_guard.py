@@ -208,10 +208,8 @@ class RollbackGuard:
         return True
 
     def _probe(self, number: int) -> None:
-        """Probe where a restarted peer's logs end: the peer may have lost an unsynced tail."""
         for replica in self._partitions.groups.values():
-            if replica.raft.follower_restarted(number):
-                self._node.runtime.log_writer.touch(replica)
+            replica.peer_restarted(number)
 
     # --- this node ---------------------------------------------------------------------------
 

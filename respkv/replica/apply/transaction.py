@@ -306,12 +306,17 @@ class Watch:
     def __init__(self, watches: list[Watched], db: int) -> None:
         self._watches = watches
         self._db = db
+        self._added: list[Watched] = []
 
     def run(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Watch the keys in argv[1:]."""
         for key in argv[1:]:
             keyspace.peek(key)  # raises LogTimeBehind if log time must advance to decide expiry
+        if self._added:  # by a speculative run, on a state that was discarded
+            self._watches[:] = [each for each in self._watches if each not in self._added]
+            self._added = []
         for key in argv[1:]:
             if not any(db == self._db and key == known for db, known, *_ in self._watches):
-                self._watches.append(keyspace.watched(self._db, key))
+                self._added.append(keyspace.watched(self._db, key))
+                self._watches.append(self._added[-1])
         return "OK"

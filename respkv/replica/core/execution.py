@@ -357,10 +357,13 @@ class Executor:
 
 def may_run_ahead(batch: Batch) -> bool:
     """Return whether a proposed batch can run before its commit, without a client noticing."""
-    for item in batch.items:
-        handler = item[1]
-        if isinstance(handler, Transaction) and any([each[2] for each in handler.commands]):
-            return False  # its commands for the connection, such as PUBLISH, would run too
+    for client, handler, _, _, _, _ in batch.items:
+        # A replayed transaction acts on its connection at once: it publishes, and tracks keys.
+        if isinstance(handler, Transaction) and (
+            any([each[2] for each in handler.commands])
+            or (client is not None and client.is_tracking)
+        ):
+            return False
     return not (batch.is_speculative or batch.is_alone or batch.is_abandoned)
 
 
