@@ -94,12 +94,20 @@ def test_a_script_runs_behind_uncommitted_writes_and_sees_them(group) -> None:
         assert node.call("SMISMEMBER", "set", popped, last) == [0, 0]
 
 
-def test_a_transaction_publishes_only_once_it_is_committed(group) -> None:
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ["MULTI", "SET a 1", "PUBLISH news written", "EXEC"],
+        ["EVAL \"redis.call('SET', 'a', 1) redis.call('PUBLISH', 'news', 'written')\" 0"],
+    ],
+    ids=["transaction", "script"],
+)
+def test_a_message_is_published_only_once_its_write_is_committed(group, commands) -> None:
     leader = group.leader()
     subscriber, publisher = InlineClient(leader), InlineClient(leader)
     subscriber("SUBSCRIBE news")
     began = group.world.now
-    publisher.send_all("MULTI", "SET a 1", "PUBLISH news written", "EXEC")
+    publisher.send_all(*commands)
     group.advance(0.005)
     InlineClient(leader).send_all(SCRIPT)
     assert subscriber.reply()[2] == b"written"

@@ -85,6 +85,8 @@ BUGS = [
                 "            if",
             )
         ],
+        test="tests/consensus/test_pair_heartbeat.py::"
+        "test_a_partition_that_lost_its_leader_elects_while_pair_heartbeats_continue",
     ),
     PlantedBug(
         "leadership transfer loses an entry",
@@ -103,6 +105,7 @@ BUGS = [
                 "        granted = (up_to_date or message.context) and self.vote in (0,",
             ),
         ],
-        profile="amnesia",
+        test="tests/consensus/elections/test_transfer_on_shutdown.py::"
+        "test_a_target_that_gets_timeout_now_early_waits_for_the_rest_of_the_log",
     ),
 ]

@@ -45,7 +45,8 @@ BUGS = [
 """,
             )
         ],
-        share="scripts",
+        test="tests/latency/test_waves.py::"
+        "test_a_message_is_published_only_once_its_write_is_committed",
     ),
     PlantedBug(
         "deposed leader keeps its speculative state",
