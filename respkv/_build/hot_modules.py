@@ -64,7 +64,7 @@ MODULES = {
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
-        *("wave_timing", "writes"),
+        *("proposing", "wave_timing", "writes"),
     ),
     "replica/protocol/": ("codec", "forward"),
     "scripts/": (

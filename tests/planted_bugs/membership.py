@@ -79,7 +79,7 @@ BUGS = [
     ),
     PlantedBug(
         "split: new leader proposes behind FINISH",
-        "replica/replica.py",
+        "replica/core/proposing.py",
         [("self.routing.value == ROUTED and not self.serving", "False")],
         test=_FINISH + "test_a_write_that_waits_for_the_next_leader_reaches_the_child",
     ),

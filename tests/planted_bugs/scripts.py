@@ -73,7 +73,7 @@ BUGS = [
     ),
     PlantedBug(
         "each forwarded script takes a commit",
-        "replica/replica.py",
+        "replica/core/proposing.py",
         [("self._wave_timing.begin_growth(self.state.wave)", "pass")],
         test="tests/latency/test_round_trips.py::test_clients_that_repeat_a_script_are_in_every_wave",
     ),
