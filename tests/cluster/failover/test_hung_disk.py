@@ -10,7 +10,7 @@ from tests.harness.wait import wait_until
 HANGS_SECONDS = 20
 
 
-def test_writes_go_on_while_a_leader_with_a_hung_disk_is_replaced() -> None:
+def test_writes_continue_while_a_leader_with_a_hung_disk_is_replaced() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
         leader.hang_disk(HANGS_SECONDS)
