@@ -24,7 +24,10 @@ from respkv.steps import Steps, failure_of
 from respkv.storage.prefetch import THREADS_MAX
 from respkv.system import system
 
-SLICE_SECONDS: Final = 0.005  # time per turn for incremental work
+# A slice of incremental work is as long as the rest of the last turn, within these limits. A write
+# needs several turns on several nodes, and each waits for a slice.
+SLICE_SECONDS_MIN: Final = 0.0005
+SLICE_SECONDS: Final = 0.005
 SLICE_MS: Final = 5
 BACKGROUND_THREADS: Final = 6  # that prefetching leaves to checkpoints and compaction
 # A small batch is synced inline while at least 8 of 9 syncs are faster than this, since the sync
@@ -66,6 +69,7 @@ class NodeRuntime(Runtime):
         self._partly_answered: list[Client] = []  # flushed together with their next replies
         self._coalesce_timer_runs = False
         self._steps: deque[Steps[None]] = deque()
+        self._slice_ended = 0.0
         self._turn_requested = False
         self._in_turn = False
         self._threads = ThreadPoolExecutor(THREADS_MAX + BACKGROUND_THREADS)
@@ -194,12 +198,14 @@ class NodeRuntime(Runtime):
         """Run a job incrementally, in time slices. Concurrent jobs take steps round-robin."""
         self._steps.append(steps)
         if len(self._steps) == 1:
+            self._slice_ended = time.monotonic()
             self._call_soon(self._run_slice)
 
     def _run_slice(self) -> None:
         if self._closed:
             return
-        slice_deadline = time.monotonic() + SLICE_SECONDS
+        now = time.monotonic()
+        slice_deadline = now + min(max(now - self._slice_ended, SLICE_SECONDS_MIN), SLICE_SECONDS)
         try:
             while self._steps and time.monotonic() < slice_deadline:
                 if next(self._steps[0], None) is None:
@@ -209,6 +215,7 @@ class NodeRuntime(Runtime):
         except BaseException as error:
             self.fail(error)
             return
+        self._slice_ended = time.monotonic()
         if self._steps:
             self._call_soon(self._run_slice)
 
