@@ -16,6 +16,7 @@ from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
 
 PACE_US: Final = 500  # the least time between two batches that are proposed during one sync
+STALL_US: Final = 4_000  # on a quick disk, the first of them waits this much longer
 ADDED_BYTES_MAX: Final = 8 << 20  # with so much waiting for the disk, proposals wait for it too
 
 
@@ -74,7 +75,7 @@ class LogWriter:
         self._touched: list[LogClient] = []
         self._touched_when_synced: list[LogClient] = []
         self._touched_soon: list[LogClient] = []
-        self._proposed_us = 0  # when the sync in flight began, or a replica last proposed during it
+        self._proposed_us = 0  # during a sync, the next proposal is due `PACE_US` after this
         self._is_paced_turn = False  # replicas may propose in this turn, despite that sync
         self._due: list[LogClient] = []
         self._collected = _Written()
@@ -156,7 +157,7 @@ class LogWriter:
     def postpones(self, replica: LogClient, has_followers: bool) -> bool:
         """Return whether a proposal waits for the sync in flight; if so, the replica is touched later.
 
-        Followers can commit without this disk, so with them a proposal waits only for `PACE_US`. A
+        Followers can commit without this disk, so with them a proposal waits only briefly. A
         quick sync ends before then, and all that arrives during it shares one entry.
         """
         if self._in_flight is None:
@@ -311,6 +312,8 @@ class LogWriter:
         if self.wait_for_sync:
             self.syncing_lsn = written.lsn
             self._proposed_us = self._runtime.monotonic_us()
+            if self._runtime.has_quick_syncs:
+                self._proposed_us += STALL_US
             self._in_flight = written
             self._runtime.start_sync(written.lsn)
         else:

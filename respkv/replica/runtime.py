@@ -39,6 +39,7 @@ class Runtime(Clock):
     send_messages: Callable[[], None]  # flushes the messages to peers
     inputs: int = 0  # counts the arrivals of requests from the node's clients
     has_readers: bool = False  # this turn has clients that need not wait for its sync
+    has_quick_syncs: bool = False  # most of the recent ones took under a millisecond
     has_remote_peers: bool = False  # they can commit while this machine's disk stalls
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
 

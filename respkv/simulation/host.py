@@ -218,6 +218,7 @@ class Host(Runtime):
         """Sync the WAL, inline or after a random delay during which the node may crash."""
         self.send_messages()
         file = self.wal.sync_file
+        self.has_quick_syncs = self.quick_syncs > 0
         if self.world.happens(self.quick_syncs) and self.world.now >= self.disk_hangs_until:
             file.datasync()
             self.log_writer.synced(lsn)

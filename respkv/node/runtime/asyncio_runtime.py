@@ -77,6 +77,7 @@ class NodeRuntime(Runtime):
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
         self._quick_syncs = 0  # score of recent syncs: +1 for a fast one, -8 for a slow one
+        self._quick_share = 0.0  # their moving average
         self.turn_seconds = 0.0  # delay before the end of each turn, to throttle writes
         self.seals = False  # once the WAL is open: seal it with an empty batch when idle
         self._seal_requested = False
@@ -169,6 +170,8 @@ class NodeRuntime(Runtime):
     def _note_sync(self, seconds: float) -> None:
         self.syncs += 1
         self.sync_seconds += seconds
+        self._quick_share += (float(seconds < QUICK_SYNC_SECONDS) - self._quick_share) / 16
+        self.has_quick_syncs = self._quick_share > 0.5
         if seconds < QUICK_SYNC_SECONDS:
             self._quick_syncs = min(self._quick_syncs + 1, 2 * QUICK_SYNCS_MIN)
         else:
