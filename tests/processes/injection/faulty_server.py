@@ -22,7 +22,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.node.serve import serve
 from tests.processes.injection.failing_fsync import failing
 from tests.processes.injection.full_disk import full_flag
-from tests.processes.injection.lossy_filesystem import LossyFileSystem, apply_journal
+from tests.processes.injection.lossy_filesystem import LossyFile, LossyFileSystem, apply_journal
 from tests.processes.injection.slow_disk import SlowDisk
 from tests.processes.injection.slow_reads import stall_reads
 from tests.processes.injection.wrong_clock import patch_clock
@@ -30,6 +30,18 @@ from tests.processes.injection.wrong_clock import patch_clock
 
 def _no_sync(fd: int) -> None:
     """Skip the sync of the log, to simulate a bug or a very fast disk."""
+
+
+class _KeepsClosedSegments(LossyFileSystem):
+    """For a server without syncs. It would otherwise refuse its log, and show no lost write."""
+
+    _segment: LossyFile | None = None
+
+    def open_log(self, path: str) -> LossyFile:  # type: ignore[override]
+        if self._segment is not None:
+            self._segment.datasync()
+        self._segment = super().open_log(path)
+        return self._segment
 
 
 def main(arguments: list[str]) -> int:
@@ -48,7 +60,8 @@ def main(arguments: list[str]) -> int:
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
         patch_clock(Path(directory))
-        below = LossyFileSystem(directory) if is_lossy else RealFileSystem()
+        lossy = _KeepsClosedSegments if datasync is _no_sync else LossyFileSystem
+        below = lossy(directory) if is_lossy else RealFileSystem()
         disk = SlowDisk(below, full_flag(directory).exists)
         stall_reads(disk, directory)
         serve(config, disk, failing(datasync, directory))
