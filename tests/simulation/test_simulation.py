@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 
 from respkv.simulation.world import SECOND
+from tests.simulation.few_seeds import run_until_exercised
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES, profile_of, share_of
 from tests.simulation.runs import run_seed
@@ -25,18 +26,16 @@ def test_nothing_is_violated(seed: int) -> None:
 
 @pytest.mark.slow
 def test_a_cluster_recovers_from_poison_entries_that_outlast_the_other_faults() -> None:
-    def with_late_poison(seed: int) -> Cluster:
-        cluster = Cluster(seed)
+    seeds = (each for each in count() if share_of(each) == "fatal")
+
+    def with_late_poison(_: int) -> Cluster:
+        cluster = Cluster(next(seeds))
         poison = cluster.poison_entries
         poison.one_in = 1 << 60
-        cluster.world.after(20 * SECOND, lambda: setattr(poison, "one_in", 3))  # healing is at 22
+        cluster.world.after(20 * SECOND, lambda: setattr(poison, "one_in", 1))  # healing is at 22
         return cluster
 
-    result = run_seed(
-        with_late_poison, next(each for each in count() if share_of(each) == "fatal"), 40
-    )
-    assert result.failure == ""
-    assert result.counts["poison entries"] == 2
+    run_until_exercised(with_late_poison, 40, lambda counts: counts["poison entries"] == 2, 1)
 
 
 @pytest.mark.slow
