@@ -123,7 +123,8 @@ class Checkpointer:
             then(True)  # it has begun one with its leader
             return
         self._requests.append(then)
-        self._requested_ms = self._replica.runtime.monotonic_ms()
+        if not (self._is_urgent and self.job.is_running):  # repeats must not prolong its wait
+            self._requested_ms = self._replica.runtime.monotonic_ms()
         self._is_urgent |= is_urgent
         self.begin_if_due()
 
