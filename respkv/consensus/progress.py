@@ -20,7 +20,7 @@ class Progress:
         self.next = next_index
         self.is_quorum = False  # together with the leader
         self.commit_sent = 0  # the last commit index sent to the follower, at most `match`
-        self.commit_appended = 0  # the last one that an append has told it
+        self.commit_appended = 0  # the last commit index that an append carried
         self.vouched = 0  # the last index for which the leader has vouched to it
         self.awaited: list[int] = []  # entries whose commit its clients wait for, ascending
         self.probing = True

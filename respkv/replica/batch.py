@@ -67,7 +67,7 @@ class Batch:
         self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
         self.versions: list[int] = []  # on the leader: the RESP version of each item's client
-        self.is_announced = False  # on the leader: its follower has been told that it runs
+        self.is_announced = False  # on the leader: BEGUN was sent for it, and ENDED not yet
         self.is_probed = False  # on the leader: for cold records, before its scripts run
         self.reports_changes = False  # on the leader: one of the follower's clients is tracking
 

@@ -77,7 +77,7 @@ class NodeRuntime(Runtime):
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
         self._quick_syncs = 0  # score of recent syncs: +1 for a fast one, -8 for a slow one
-        self._quick_share = 0.0  # their moving average
+        self._quick_share = 0.0  # moving average of the share of syncs that were fast
         self.turn_seconds = 0.0  # delay before the end of each turn, to throttle writes
         self.seals = False  # once the WAL is open: seal it with an empty batch when idle
         self._seal_requested = False
