@@ -71,7 +71,7 @@ MODULES = {
         *("as_user", "cache", "commands", "engine", "invoke"),
         *("lua_state", "lua_values", "native_json", "preemption", "redis_call"),
     ),
-    "storage/": ("prefetch", "records", "table", "volume", "word_array"),
+    "storage/": ("prefetch", "records", "table", "volume", "word_array", "word_heap"),
     "wire/": (
         *("digits", "frames", "inline", "reply"),
         *("request", "run", "scan", "split", "streamed_reply"),

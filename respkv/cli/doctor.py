@@ -10,6 +10,7 @@ from respkv.cli.suggestions import parse_options
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
 from respkv.system import system
+from respkv.system.portable import UNKNOWN_FREE_BYTES
 
 _SYNCS = 200
 _SLOW_SYNC_MS = 5.0
@@ -57,12 +58,15 @@ def _check_directory(directory: str) -> list[_Finding]:
     path = os.path.abspath(directory)
     try:
         syncs = _measure_syncs(directory)
-        free_gib = RealFileSystem().free_bytes(directory) / (1 << 30)
+        free = RealFileSystem().free_bytes(directory)
     except OSError as error:
         advice = "make it writable for this user, or choose another --dir"
         return [_Finding(f"data directory {path}", error.strerror or str(error), advice)]
-    advice = "" if free_gib > 1 else "free disk space: writes are refused when the WAL cannot grow"
-    return [syncs, _Finding(_DISK_SPACE, f"{free_gib:.1f} GiB in {path}", advice)]
+    size = "not reported" if free == UNKNOWN_FREE_BYTES else f"{free / (1 << 30):.1f} GiB"
+    advice = (
+        "" if free > 1 << 30 else "free disk space: writes are refused when the WAL cannot grow"
+    )
+    return [syncs, _Finding(_DISK_SPACE, f"{size} in {path}", advice)]
 
 
 def _check_files() -> _Finding:

@@ -253,7 +253,11 @@ class Database:
 
     def index_bytes(self) -> int:
         """Return the memory of the index, the deadlines and the LRU/LFU data."""
-        return self.cache.table.memory_bytes() + self.accesses.words.memory_bytes()
+        others = [self.accesses.words, *self.deadlines.unsaved_arrays()]
+        journals = sum([each.journal_bytes() for each in self.cache.table.arrays()])
+        return (
+            self.cache.table.memory_bytes() + journals + sum([at.memory_bytes() for at in others])
+        )
 
     def used_bytes(self) -> int:
         """Return the memory that the keys and values would take without a limit on the cache."""

@@ -7,15 +7,18 @@ its old time came, and one sweep could meet all of them.
 
 Each key position has a record of 16 bytes: the deadline, and two links that make its bucket a
 linked list. Records and buckets are in arrays of words, which checkpoints save incrementally.
+Spread deadlines need a bucket for each key, so the buckets' hash table and heap are such arrays too.
 """
 
 from collections.abc import Iterator
-from heapq import heapify, heappop, heappush
 from typing import Final
+
+from mypy_extensions import i64
 
 from respkv.clock import Rng
 from respkv.steps import Steps
 from respkv.storage.word_array import PAGE_WORDS, WORD_BITS, WORD_MASK, WordArray
+from respkv.storage.word_heap import WordHeap
 
 WINDOW_BITS: Final = 10
 STALE_WINDOWS_MAX: Final = 4_096
@@ -33,6 +36,7 @@ RECORD_WORDS: Final = 4
 FIRST: Final = 0
 LAST: Final = 1
 COUNT: Final = 2
+NEXT: Final = 3  # in its hash chain or in the free list: a bucket plus one. It is not saved.
 BUCKET_WORDS: Final = 4
 
 
@@ -43,21 +47,27 @@ class Deadlines:
         self.count = 0
         self._records = records
         self._ends = ends
-        self._buckets: dict[int, int] = {}  # by window
-        self._free_buckets: list[int] = []
-        self._windows: list[int] = []  # a heap; may include those of emptied buckets
+        self._bucket_count = 0
+        self._buckets_end = 0  # no bucket from here on was used yet
+        self._free_link: i64 = 0
+        self._heads = WordArray()  # of the hash chains, by window
+        self._chains: i64 = 15  # odd, so that evenly spaced windows are spread
+        self._found_window: i64 = -1  # the last lookup, which equal TTLs repeat
+        self._found_bucket: i64 = -1
+        self._windows = WordHeap()  # may include those of emptied buckets
 
     def indexing(self) -> Steps[None]:
         """Find the buckets in arrays that come from a checkpoint."""
-        for bucket in range(0, self._ends.end(), BUCKET_WORDS):
+        self._buckets_end = self._ends.end()
+        self._chains = self._buckets_end // BUCKET_WORDS | 15
+        for bucket in range(0, self._buckets_end, BUCKET_WORDS):
             count = int(self._ends.get(bucket + COUNT))
             if count:
-                window = self.at(self._ends.get(bucket + FIRST)) >> WINDOW_BITS
-                self._buckets[window] = bucket
-                heappush(self._windows, window)
+                self._add_bucket(bucket, self._window_of(bucket))
                 self.count += count
             else:
-                self._free_buckets.append(bucket)
+                self._ends.set_unsaved(bucket + NEXT, self._free_link)
+                self._free_link = bucket + 1
             if bucket % PAGE_WORDS == 0:
                 yield 0
 
@@ -71,12 +81,12 @@ class Deadlines:
     def set(self, position: int, old_ms: int, deadline_ms: int) -> None:
         """Replace the deadline `old_ms`, which may be -1, by one at the end of its bucket."""
         window = deadline_ms >> WINDOW_BITS
-        if old_ms < 0:
-            self._link(position, window)
-        elif window != old_ms >> WINDOW_BITS or self.last_position(window) != position:
+        stays = window == old_ms >> WINDOW_BITS and self.last_position(window) == position
+        if old_ms >= 0 and not stays:
             self._unlink(position, old_ms >> WINDOW_BITS)
-            self._link(position, window)
         self._write(position, old_ms, deadline_ms)
+        if not stays:
+            self._link(position, window)
 
     def clear(self, position: int, old_ms: int) -> None:
         """Remove the deadline that a position has."""
@@ -91,8 +101,8 @@ class Deadlines:
 
     def in_order(self) -> Iterator[int]:
         """Yield the positions in an order in which `set` rebuilds equal buckets."""
-        for window in sorted(self._buckets):
-            bucket = self._buckets[window]
+        for window in sorted([int(self._window_of(each)) for each in self._used_buckets()]):
+            bucket = int(self._find(window))
             position = int(self._ends.get(bucket + FIRST))
             for _ in range(int(self._ends.get(bucket + COUNT))):
                 yield position
@@ -103,15 +113,15 @@ class Deadlines:
     def first_window(self) -> int:
         """Return the number of the earliest bucket, -1 when there is no deadline."""
         windows = self._windows
-        while windows:
-            if windows[0] in self._buckets:
-                return windows[0]
-            heappop(windows)
+        while windows.count:
+            if self._find(windows.at(0)) >= 0:
+                return windows.at(0)
+            windows.pop()
         return -1
 
     def last_position(self, window: int) -> int:
         """Return the position that entered this bucket last, -1 if there is no such bucket."""
-        bucket = self._buckets.get(window, -1)
+        bucket = self._find(window)
         return -1 if bucket < 0 else self._ends.get(bucket + LAST)
 
     def just_expired(self, now_ms: int, count: int) -> list[int]:
@@ -119,9 +129,9 @@ class Deadlines:
 
         Only the `DUE_MAX` oldest deadlines are examined. With equal TTLs they pass first.
         """
-        bucket = self._buckets.get(now_ms >> WINDOW_BITS)
+        bucket = self._find(now_ms >> WINDOW_BITS)
         found: list[int] = []
-        if bucket is None:
+        if bucket < 0:
             return found
         position = int(self._ends.get(bucket + FIRST))
         for _ in range(min(int(self._ends.get(bucket + COUNT)), DUE_MAX)):
@@ -134,7 +144,11 @@ class Deadlines:
 
     def buckets(self) -> int:
         """Return the number of buckets."""
-        return len(self._buckets)
+        return self._bucket_count
+
+    def unsaved_arrays(self) -> list[WordArray]:
+        """Return the arrays besides those of the table."""
+        return [self._heads, self._windows.words]
 
     def earliest(self, count: int) -> list[int]:
         """Return `count` positions of the earliest buckets, or all if there are fewer."""
@@ -142,7 +156,7 @@ class Deadlines:
         for window in self._ascending_windows():
             if len(found) >= count:
                 break
-            found += self._first_positions(self._buckets[window], count - len(found))
+            found += self._first_positions(self._find(window), count - len(found))
         return found
 
     def next_swept(self, now_ms: int, count: int) -> list[int]:
@@ -152,23 +166,16 @@ class Deadlines:
             if len(found) >= count or window_end_ms(window) >= now_ms:
                 break
             position = self.last_position(window)
-            size = int(self._ends.get(self._buckets[window] + COUNT))
+            size = int(self._ends.get(self._find(window) + COUNT))
             for _ in range(min(size, count - len(found))):
                 found.append(position)
                 position = self._records.get(RECORD_WORDS * position + BEFORE)
         return found
 
     def _ascending_windows(self) -> Iterator[int]:
-        windows = self._windows
-        # Read the heap's smallest numbers without popping: a child is never below its parent.
-        frontier = [(windows[0], 0)] if windows else []
         seen = -1
-        while frontier:
-            window, at = heappop(frontier)
-            for child in (2 * at + 1, 2 * at + 2):
-                if child < len(windows):
-                    heappush(frontier, (windows[child], child))
-            if window != seen and window in self._buckets:
+        for window in self._windows.ascending():
+            if window != seen and self._find(window) >= 0:
                 yield window
             seen = window
 
@@ -177,26 +184,12 @@ class Deadlines:
         found: list[int] = []
         windows = self._windows
         for _ in range(count):
-            if not windows or len(found) >= count:
+            if not windows.count or len(found) >= count:
                 break
-            bucket = self._buckets.get(windows[rng.below(len(windows))])
-            if bucket is not None:
+            bucket = self._find(windows.at(rng.below(int(windows.count))))
+            if bucket >= 0:
                 found += self._first_positions(bucket, from_each)
         return found
-
-    def free_some(self, count: int) -> int:
-        """Drop at most `count` objects and return how many; afterwards no key has a deadline."""
-        self.count = 0
-        for freed in range(count):
-            if self._buckets:
-                self._buckets.popitem()
-            elif self._free_buckets:
-                self._free_buckets.pop()
-            elif self._windows:
-                self._windows.pop()
-            else:
-                return freed
-        return count
 
     def _first_positions(self, bucket: int, count: int) -> list[int]:
         found: list[int] = []
@@ -206,12 +199,71 @@ class Deadlines:
             position = self._records.get(RECORD_WORDS * position + AFTER)
         return found
 
+    # --- the hash table of buckets -----------------------------------------------------------
+
+    def _window_of(self, bucket: i64) -> i64:
+        record = RECORD_WORDS * self._ends.get(bucket + FIRST)
+        high = self._records.get(record + HIGH) << (WORD_BITS - WINDOW_BITS)
+        return high + ((self._records.get(record + LOW) - 1) >> WINDOW_BITS)
+
+    def _find(self, window: i64) -> i64:
+        """Return the bucket of a window, or -1."""
+        if window != self._found_window:
+            link = self._heads.get(window % self._chains)
+            while link and self._window_of(link - 1) != window:
+                link = self._ends.get(link - 1 + NEXT)
+            self._found_window, self._found_bucket = window, link - 1
+        return self._found_bucket
+
+    def _used_buckets(self) -> Iterator[int]:
+        for bucket in range(0, self._buckets_end, BUCKET_WORDS):
+            if self._ends.get(bucket + COUNT):
+                yield bucket
+
+    def _new_bucket(self, window: i64) -> i64:
+        if self._bucket_count > 2 * self._chains:
+            self._heads, self._chains = WordArray(), 4 * self._chains + 3
+            for used in self._used_buckets():
+                self._chain(used, self._window_of(used))
+        if self._windows.count > 2 * self._bucket_count + STALE_WINDOWS_MAX:
+            self._windows = WordHeap()
+            for used in self._used_buckets():
+                self._windows.push(self._window_of(used))
+        bucket = self._free_link - 1
+        if bucket < 0:
+            bucket = self._buckets_end
+            self._buckets_end += BUCKET_WORDS
+        else:
+            self._free_link = self._ends.get(bucket + NEXT)
+        self._add_bucket(bucket, window)
+        return bucket
+
+    def _add_bucket(self, bucket: i64, window: i64) -> None:
+        self._bucket_count += 1
+        self._chain(bucket, window)
+        self._windows.push(window)
+        self._found_window, self._found_bucket = window, bucket
+
+    def _chain(self, bucket: i64, window: i64) -> None:
+        self._ends.set_unsaved(bucket + NEXT, self._heads.get(window % self._chains))
+        self._heads.set_unsaved(window % self._chains, bucket + 1)
+
+    def _free_bucket(self, bucket: i64, window: i64) -> None:
+        holder, index = self._heads, window % self._chains
+        while (link := holder.get(index)) != bucket + 1:
+            holder, index = self._ends, link - 1 + NEXT
+        holder.set_unsaved(index, self._ends.get(bucket + NEXT))
+        self._ends.set_unsaved(bucket + NEXT, self._free_link)
+        self._free_link = bucket + 1
+        self._bucket_count -= 1
+        self._found_window = -1
+
     # --- records -----------------------------------------------------------------------------
 
     def _link(self, position: int, window: int) -> None:
         """Append a position to a window's bucket."""
         self.count += 1
-        ends, bucket = self._ends, self._buckets.get(window, -1)
+        ends, bucket = self._ends, self._find(window)
         if bucket < 0:
             bucket = self._new_bucket(window)
             ends.set(bucket + FIRST, position)
@@ -220,25 +272,15 @@ class Deadlines:
         ends.set(bucket + LAST, position)
         ends.set(bucket + COUNT, ends.get(bucket + COUNT) + 1)
 
-    def _new_bucket(self, window: int) -> int:
-        free = self._free_buckets
-        bucket = self._buckets[window] = free.pop() if free else BUCKET_WORDS * len(self._buckets)
-        heappush(self._windows, window)
-        if len(self._windows) > 2 * len(self._buckets) + STALE_WINDOWS_MAX:
-            self._windows = list(self._buckets)
-            heapify(self._windows)
-        return bucket
-
     def _unlink(self, position: int, window: int) -> None:
         """Take a position out of its bucket; the caller overwrites its deadline."""
         self.count -= 1
-        ends, bucket = self._ends, self._buckets[window]
+        ends, bucket = self._ends, self._find(window)
         count = ends.get(bucket + COUNT) - 1
         ends.set(bucket + COUNT, count)
         records, record = self._records, RECORD_WORDS * position
         if not count:
-            del self._buckets[window]
-            self._free_buckets.append(bucket)
+            self._free_bucket(bucket, window)
         elif ends.get(bucket + FIRST) == position:
             ends.set(bucket + FIRST, records.get(record + AFTER))
         elif ends.get(bucket + LAST) == position:
@@ -251,9 +293,9 @@ class Deadlines:
         deadline_ms = self.at(source)
         if deadline_ms < 0:
             return
+        ends, bucket = self._ends, self._find(deadline_ms >> WINDOW_BITS)
         self._write(source, deadline_ms, -1)
         self._write(target, -1, deadline_ms)
-        ends, bucket = self._ends, self._buckets[deadline_ms >> WINDOW_BITS]
         if ends.get(bucket + FIRST) == source:
             ends.set(bucket + FIRST, target)
         else:

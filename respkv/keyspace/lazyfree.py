@@ -7,7 +7,6 @@ from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
 from typing import Any, Final
 
 from respkv.keyspace.database import Database
-from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
@@ -23,7 +22,7 @@ class LazyFreeQueue:
 
     def __init__(self) -> None:
         self.freed = 0  # values
-        self._indexes: list[Table | WordArray | Deadlines | ExpiringHashes] = []
+        self._indexes: list[Table | WordArray | ExpiringHashes] = []
         self._databases: list[Database] = []
         self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
@@ -93,7 +92,7 @@ class LazyFreeQueue:
             if not database.cache.by_key:
                 self._databases.pop()
                 self._indexes += (database.cache.table, database.accesses.words)
-                self._indexes += (database.deadlines, database.expiring_hashes())
+                self._indexes += (*database.deadlines.unsaved_arrays(), database.expiring_hashes())
                 self._dicts += (database.unpacked_earlier, database.unpacked_lately)
                 return freed + 1
             self.add_value(database.cache.pop_value())

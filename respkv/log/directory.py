@@ -7,7 +7,7 @@ from zlib import crc32
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.segment import segment_names
-from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName, original_names
 
 STATE_PREFIXES: Final = (SNAPSHOT_PREFIX, CHECKPOINT_PREFIX)
 _FORMAT: Final = b"respkv log format "
@@ -61,7 +61,7 @@ def _version_of(fs: FileSystem, directory: str) -> bytes:
     with suppress(LogDamaged):
         if version := _read_version(fs, directory):
             return version
-    names = {name for name in fs.names(directory) if not name.endswith(_UNFINISHED_SUFFIX)}
+    names = {at for at in original_names(fs, directory) if not at.endswith(_UNFINISHED_SUFFIX)}
     has_snapshots = {name.replace(CHECKPOINT_PREFIX, SNAPSHOT_PREFIX) for name in names} <= names
     return _VERSION if has_snapshots else CHECKPOINTS_VERSION
 
@@ -95,7 +95,7 @@ def state_file(fs: FileSystem, directory: str, state: SnapshotName) -> str:
     Raises:
         LogDamaged: there is none.
     """
-    names = fs.names(directory)
+    names = original_names(fs, directory)
     for name in (state.checkpoint, state.name):
         if name in names:
             return name

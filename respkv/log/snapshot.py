@@ -19,6 +19,7 @@ _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 CHECKPOINT_PREFIX: Final = "checkpoint-"
+MIRROR_PREFIX: Final = "mirror-"  # the second copy of a manifest or an index file
 INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 _READ_AHEAD_BYTES: Final = 16 << 10
 
@@ -51,8 +52,13 @@ def checkpoints(fs: FileSystem, directory: str, partition: int) -> list[Snapshot
     return _saved(fs, directory, f"{CHECKPOINT_PREFIX}{partition}-")
 
 
+def original_names(fs: FileSystem, directory: str) -> list[str]:
+    """Return the sorted names in a directory, with each mirror under the name of its original."""
+    return sorted({name.removeprefix(MIRROR_PREFIX) for name in fs.names(directory)})
+
+
 def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
-    names = fs.names(directory)
+    names = original_names(fs, directory)
     found = [SnapshotName(at) for at in names if at.startswith(prefix) and not at.endswith(".new")]
     return sorted(found, key=lambda snapshot: snapshot.index)
 
@@ -60,7 +66,7 @@ def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
 def all_names(fs: FileSystem, directory: str, partition: int) -> list[str]:
     """Return every snapshot and manifest of a partition, including unfinished ones."""
     prefixes = f"{SNAPSHOT_PREFIX}{partition}-", f"{CHECKPOINT_PREFIX}{partition}-"
-    return [name for name in fs.names(directory) if name.startswith(prefixes)]
+    return [at for at in fs.names(directory) if at.removeprefix(MIRROR_PREFIX).startswith(prefixes)]
 
 
 def snapshot_head(state: SnapshotName) -> bytes:

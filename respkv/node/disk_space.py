@@ -85,7 +85,7 @@ class DiskSpace:
         sizes = [file.size for each in replicas for file in each.store.records.files.values()]
         least = self._node.runtime.storage.volume.file_bytes_min
         manifests = [each.saved.manifest_bytes() for each in self._node.snapshot_managers()]
-        checkpoint = self._dirty_bytes() + index + max(manifests, default=0)
+        checkpoint = self._dirty_bytes() + 2 * (index + max(manifests, default=0))  # with mirrors
         return checkpoint + max(2 * max(sizes, default=0), least)
 
     def _dirty_bytes(self) -> int:

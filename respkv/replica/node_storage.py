@@ -6,7 +6,7 @@ from typing import Final
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.files import FileSystem
-from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX, SnapshotName
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 
@@ -47,8 +47,9 @@ class NodeStorage:
     def remove_strays(self, partitions: Collection[int]) -> None:
         """At startup, remove the files of partitions that are no longer in the WAL."""
         for name in self.volume.fs.names(self.volume.directory):
-            is_state = name.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
-            owner = SnapshotName(name).partition if is_state else owner_of(name)
+            original = name.removeprefix(MIRROR_PREFIX)
+            is_state = original.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
+            owner = SnapshotName(original).partition if is_state else owner_of(name)
             if owner is not None and owner not in partitions:
                 self.volume.fs.remove(self.volume.path(name))
 

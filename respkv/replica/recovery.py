@@ -5,7 +5,14 @@ from respkv.consensus.raft import Raft
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import LogDamaged
 from respkv.log.partition import RecoveredPartition
-from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, snapshot_name, snapshots
+from respkv.log.snapshot import (
+    INHERITED_INDEX,
+    SnapshotName,
+    checkpoints,
+    original_names,
+    snapshot_name,
+    snapshots,
+)
 from respkv.log.wal import Wal
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.log_writer import LogWriter
@@ -56,6 +63,7 @@ def recovering_replica(
         for older in snapshots(volume.fs, volume.directory, partition):
             if older.index < index:
                 volume.fs.remove(volume.path(older.name))
+        complete(file_set.deleting())  # the replay needs their space
     raft = Raft(
         node_id,
         voters,
@@ -82,7 +90,7 @@ def recovering_replica(
 
 def _keep_damaged(file_set: FileSet, state: SnapshotName) -> None:
     """Hold all files until the state is replaced: a damaged manifest does not tell its own."""
-    names = file_set.volume.fs.names(file_set.volume.directory)
+    names = original_names(file_set.volume.fs, file_set.volume.directory)
     file_set.add_manifest(state.checkpoint, [at for at in names if owner_of(at) == file_set.owner])
     file_set.find_obsolete()
 
@@ -90,7 +98,7 @@ def _keep_damaged(file_set: FileSet, state: SnapshotName) -> None:
 def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:
     """Remove all checkpoints but that of `state`, and the files that it does not name."""
     fs, directory = file_set.volume.fs, file_set.volume.directory
-    names = fs.names(directory)
+    names = original_names(fs, directory)
     if state.checkpoint in names:
         manifest = read_manifest(file_set.volume, state.checkpoint)
         file_set.add_manifest(state.checkpoint, manifest.files())

@@ -1,19 +1,21 @@
 """Writes the state that a store had at one instant, while the store continues to change."""
 
 import errno
+import os
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import chain
 from typing import Final
 
+from respkv.log.snapshot import original_names
 from respkv.steps import Work
 from respkv.storage.chunk_files import writing_file
 from respkv.storage.index_files import delta_chunks
 from respkv.storage.manifest import Manifest
 from respkv.storage.store import Store
 from respkv.storage.table import Table, hash_probe
-from respkv.storage.volume import ATTACHMENT, INDEX, Volume
+from respkv.storage.volume import ATTACHMENT, INDEX, Volume, copies_of
 
 INDEX_FILES_MAX: Final = 128
 INDEX_PER_IMAGE_BYTE: Final = 1.75  # above this, an image replaces the index files
@@ -68,7 +70,7 @@ class Checkpoint:
         """Make all files durable, and then the manifest `name`, which also holds `chunks`.
 
         Raises:
-            OSError: the disk is full. After any other error, no later checkpoint can be trusted.
+            OSError: the disk is full, or a file is missing. After any other error, no later checkpoint can be trusted.
         """
         store, volume = self._store, self._store.volume
         indexes = {} if self._is_image else dict(store.indexes)
@@ -79,6 +81,7 @@ class Checkpoint:
             self._attachments[attachment] = yield from writing_file(volume, attachment, content)
             self.written_bytes += self._attachments[attachment]
         records = yield from self._syncing_records()
+        yield partial(_check_present, volume, [*indexes, *self._attachments, *records])
         tables = {
             str(number): [self._counts[table], table.saved_bytes]
             + [words.number for words in table.arrays()]
@@ -133,16 +136,23 @@ class Checkpoint:
                 volume, name + ".new", chain([manifest.encode()], chunks)
             )
             yield sync_directory
-            volume.fs.rename(volume.path(name + ".new"), volume.path(name))
+            for copy in reversed(copies_of(name)):
+                volume.fs.rename(volume.path(copy + ".new"), volume.path(copy))
         except (OSError, GeneratorExit):
             with suppress(OSError):
-                volume.fs.remove(volume.path(name + ".new"))
+                volume.remove(name + ".new")
             raise
         # Until the rename is durable, a crash may bring back a manifest that it has replaced.
         file_set.add_manifest(name, [*file_set.files_of(name), *manifest.files()])
         yield sync_directory
         file_set.add_manifest(name, manifest.files())
         self.written_bytes += size
+
+
+def _check_present(volume: Volume, names: list[str]) -> None:
+    """Files of earlier checkpoints may have been deleted, which no write would notice."""
+    for name in set(names).difference(original_names(volume.fs, volume.directory)):
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), volume.path(name))
 
 
 def _sync(volume: Volume, name: str) -> None:

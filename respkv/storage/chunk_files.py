@@ -3,13 +3,16 @@
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from functools import partial
+from itertools import islice
 from typing import Final
 from zlib import crc32
 
 from respkv.log.chunks import frame_chunks, read_chunks
 from respkv.log.damage import LogDamaged
-from respkv.steps import Work
-from respkv.storage.volume import Volume, owner_of
+from respkv.log.snapshot import MIRROR_PREFIX
+from respkv.steps import Steps, Work
+from respkv.storage.damage import damage_in
+from respkv.storage.volume import Volume, copies_of, owner_of
 
 SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 
@@ -17,7 +20,7 @@ SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for
 def writing_file(
     volume: Volume, name: str, chunks: Iterable[bytes], head: bytes = b""
 ) -> Work[int]:
-    """Write and sync a file, but not its directory entry; return its size.
+    """Write and sync a file and its mirror, but not their directory entries; return its size.
 
     The chunks follow `head`, and each is a step. An empty chunk is only that, and is not stored.
     """
@@ -33,26 +36,66 @@ def writing_file(
             yield partial(writer.append, batch)
             batch, size = [], 0
     yield partial(writer.append, [*batch, b""])
-    volume.written_bytes += writer.size
+    volume.written_bytes += writer.size * len(copies_of(name))
     return writer.size
 
 
 def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
-    """Yield the chunks of a file.
+    """Yield the chunks of a file. From a damaged chunk on, they come from its mirror.
 
     Raises:
-        LogDamaged: it is missing, or has changed since it was written.
+        LogDamaged: it is missing or has changed since it was written, and so has any mirror.
     """
-    path = volume.path(name)
+    first, count = b"", 0
     try:
-        file = volume.fs.open(path)
+        with closing(_read_copy(volume, name, name)) as chunks:
+            for chunk in chunks:
+                first, count = first or chunk, count + 1
+                yield chunk
+        return
+    except LogDamaged as error:
+        damage = error.with_traceback(None)
+    if len(copies_of(name)) == 1:
+        raise damage
+    try:
+        with closing(_read_copy(volume, name, MIRROR_PREFIX + name)) as chunks:
+            # A manifest can be replaced, and a crash may leave the mirror of the other version.
+            if count and next(chunks, b"") != first:
+                raise damage
+            volume.masked[name] = damage
+            yield from islice(chunks, max(count - 1, 0), None)
+    except LogDamaged:
+        raise damage from None
+
+
+def verifying(volume: Volume, name: str) -> Steps[None]:
+    """Read a file, and its mirror if that exists.
+
+    Raises:
+        LogDamaged: one of them is damaged, or they differ.
+    """
+    firsts = set()
+    for copy in copies_of(name):
+        if copy == name or volume.size_of(copy):
+            with closing(_read_copy(volume, name, copy)) as chunks:
+                firsts.add(next(chunks, b""))
+                yield from map(len, chunks)
+    if len(firsts) > 1:
+        raise LogDamaged(volume.path(MIRROR_PREFIX + name), 0, "it differs from its original")
+
+
+def _read_copy(volume: Volume, name: str, copy: str) -> Generator[bytes, None, None]:
+    path = volume.path(copy)
+    try:
+        with closing(volume.fs.open(path)) as file:
+            end = file.size()  # a damaged size must not allocate gigabytes
+            yield from read_chunks(
+                lambda at, size: file.read_at(at, min(size, end - at)), path, 0, _salt(name)
+            )
     except FileNotFoundError:
         raise LogDamaged(path, 0, "the file is missing") from None
-    with closing(file):
-        end = file.size()  # a damaged size must not allocate gigabytes
-        yield from read_chunks(
-            lambda at, size: file.read_at(at, min(size, end - at)), path, 0, _salt(name)
-        )
+    except OSError as error:
+        raise damage_in(error, path) from None
 
 
 def _salt(name: str) -> int:
@@ -66,12 +109,13 @@ class _Writer:
         self._salt = _salt(name)
         self.size = 0
         self._fs = volume.fs
-        self._path = volume.path(name)
+        self._paths = [volume.path(copy) for copy in copies_of(name)]
 
     def append(self, chunks: list[bytes]) -> None:
         head = b"" if self.size else self._head
         data = head + frame_chunks(self.size + len(head), chunks, self._salt)
-        with closing(self._fs.open(self._path, create=not self.size)) as file:
-            file.write_at(self.size, data)
-            file.datasync()
+        for path in self._paths:
+            with closing(self._fs.open(path, create=not self.size)) as file:
+                file.write_at(self.size, data)
+                file.datasync()
         self.size += len(data)

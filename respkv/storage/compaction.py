@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from typing import Final
 
 from respkv.steps import PAUSED, Work
-from respkv.storage.chunk_files import read_file
 from respkv.storage.records import RecordFile
 from respkv.storage.store import Store
 from respkv.storage.table import Table
@@ -90,24 +89,10 @@ def _unload(file: RecordFile) -> None:
 
 
 def scrubbing(
-    store: Store, tables: list[Table], read: Callable[[Table, list[int]], None] | None = None
+    store: Store, tables: list[Table], read: Callable[[Table, list[int]], None]
 ) -> Work[None]:
-    """Read every live record, with `read` if it is given, and the other files of the last checkpoint.
-
-    Raises:
-        RecordDamaged, LogDamaged: one of them is damaged.
-    """
-    files = list(store.records.files.values())
-    yield from _walking(store, tables, files, read or _read_all, STEP_COST)
-    for name in [*store.indexes, *store.attachments]:
-        if name in store.indexes or name in store.attachments:
-            for chunk in read_file(store.volume, name):
-                yield len(chunk)
-
-
-def _read_all(table: Table, positions: list[int]) -> None:
-    for position in positions:
-        table.read(position)
+    """Have `read` verify every live record."""
+    yield from _walking(store, tables, list(store.records.files.values()), read, STEP_COST)
 
 
 def _walking(

@@ -88,7 +88,7 @@ class Store:
 
     def disk_bytes(self) -> int:
         """Return the size of the store's files, and of those that wait for the next checkpoint."""
-        others = sum(self.indexes.values()) + sum(self.attachments.values())
+        others = 2 * sum(self.indexes.values()) + sum(self.attachments.values())
         return self.records.total_bytes + self.retired_bytes + others
 
     def close(self) -> None:

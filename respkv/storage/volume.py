@@ -6,6 +6,7 @@ from typing import Final
 
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
+from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, original_names
 from respkv.steps import Work
 from respkv.storage.damage import NO_DESCRIPTOR_ERRNOS
 
@@ -41,6 +42,7 @@ class Volume:
         self.fetched_bytes = 0
         self.loaded_bytes = 0  # see `RecordFile.loaded`
         self.record_files = 0  # counts the `RecordFile` objects
+        self.masked: dict[str, LogDamaged] = {}  # by file: the damage that its mirror has hidden
         self._open: dict[str, File] = {}
 
     def path(self, name: str) -> str:
@@ -74,6 +76,11 @@ class Volume:
         size = file.size()
         file.close()
         return size
+
+    def remove(self, name: str) -> None:
+        """Delete a file and its mirror, on any thread."""
+        for copy in copies_of(name):
+            self.fs.remove(self.path(copy))
 
     def close(self, name: str) -> None:
         """Close a file, if it is open."""
@@ -136,12 +143,12 @@ class FileSet:
 
     def remove_manifest(self, manifest: str) -> None:
         """Delete a checkpoint. After a power loss its manifest may be back, without its files."""
-        self.volume.fs.remove(self.volume.path(manifest))
+        self.volume.remove(manifest)
         self.release(self._manifests.pop(manifest, []))
 
     def find_obsolete(self) -> None:
         """Mark the files of earlier processes as obsolete, unless they are held by now."""
-        names = self.volume.fs.names(self.volume.directory)
+        names = original_names(self.volume.fs, self.volume.directory)
         self.obsolete = [
             name for name in names if owner_of(name) == self.owner and name not in self._holds
         ]
@@ -151,11 +158,20 @@ class FileSet:
         while self.obsolete:
             name = self.obsolete.pop()
             self.volume.close(name)
-            yield partial(self.volume.fs.remove, self.volume.path(name))
+            yield partial(self.volume.remove, name)
+
+
+def copies_of(name: str) -> list[str]:
+    """Return the name of a file, and that of its mirror if files of its kind have one.
+
+    Every key depends on the manifest and the index files, so they are written twice.
+    """
+    is_mirrored = name.startswith((CHECKPOINT_PREFIX, INDEX))
+    return [name, MIRROR_PREFIX + name] if is_mirrored else [name]
 
 
 def owner_of(name: str) -> int | None:
     """Return the owner of one of the engine's files; None for any other name."""
-    words = name.split("-")
+    words = name.removeprefix(MIRROR_PREFIX).split("-")
     is_ours = len(words) == 3 and words[0] in KINDS and words[1].isdecimal() and len(words[2]) == 16
     return int(words[1]) if is_ours else None

@@ -142,10 +142,14 @@ class WordArray:
 
     # --- checkpoints -------------------------------------------------------------------------
 
+    def journal_bytes(self) -> int:
+        """Return the memory of the changes that wait for the next checkpoint."""
+        return len(self._journal) * CHANGE_BYTES
+
     def delta_bytes(self) -> int:
         """Return about how large the next delta would be."""
         unsaved = self._states.count(UNSAVED)
-        return len(self._journal) * CHANGE_BYTES + unsaved * PAGE_BYTES
+        return self.journal_bytes() + unsaved * PAGE_BYTES
 
     def freeze(self, is_image: bool) -> Delta:
         """Return the changes since the last call, or for an image all pages; nothing is copied."""

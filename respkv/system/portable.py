@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
+UNKNOWN_FREE_BYTES: Final = 1 << 50  # of a file system that reports no size, such as ramfs
 
 CACHED_READ_SECONDS: Final = 0.000_05
 CACHED_BYTES_PER_SECOND: Final = 500e6
@@ -88,10 +89,11 @@ class System(ABC):
         """Drop a file's pages from the page cache; the system may ignore this."""
 
     def free_bytes(self, directory: str) -> int:
-        """Return the free disk space in bytes."""
+        """Return the free disk space in bytes, or `UNKNOWN_FREE_BYTES`."""
         import shutil  # slow to import
 
-        return shutil.disk_usage(directory).free
+        usage = shutil.disk_usage(directory)
+        return usage.free if usage.total else UNKNOWN_FREE_BYTES
 
     def may_map(self, path: str) -> bool:
         """Return whether writes to a file's mapped pages never allocate disk space."""

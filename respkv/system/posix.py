@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from respkv.system.portable import System
+from respkv.system.portable import UNKNOWN_FREE_BYTES, System
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -37,7 +37,7 @@ class Posix(System):
 
     def free_bytes(self, directory: str) -> int:
         status = os.statvfs(directory)
-        return status.f_bavail * status.f_frsize
+        return status.f_bavail * status.f_frsize if status.f_blocks else UNKNOWN_FREE_BYTES
 
     def try_lock(self, fd: int) -> bool:
         try:

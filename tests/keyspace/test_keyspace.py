@@ -208,7 +208,7 @@ def test_repeatedly_moved_deadlines_do_not_accumulate() -> None:
     keyspace.set(b"k", b"v")
     for turn in range(50_000):
         keyspace.set_deadline(b"k", 10_000_000 + turn * 1_024)
-    assert len(keyspace.databases[0].deadlines._windows) < 5_000
+    assert keyspace.databases[0].deadlines._windows.count < 5_000
 
 
 def test_rng_is_determined_by_the_log_while_applying_and_varies_between_reads() -> None:

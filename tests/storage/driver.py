@@ -1,13 +1,14 @@
 """Runs the background work of a store on a faulty disk, one step at a time."""
 
 from respkv.clock import SeededRng
+from respkv.log.snapshot import original_names
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Work, complete, failure_of
 from respkv.storage.compaction import compacting
 from respkv.storage.manifest import read_manifest
 from respkv.storage.store import Store
 from respkv.storage.table import Table
-from respkv.storage.volume import FileSet, Volume
+from respkv.storage.volume import FileSet, Volume, copies_of
 
 DIRECTORY = "data"
 ALL = 1 << 40  # steps or bytes
@@ -65,7 +66,7 @@ class Driver:
         self.file_set = FileSet(volume, 0)
         self._open()
         self.file_set.find_obsolete()
-        for name in disk.names(DIRECTORY):
+        for name in original_names(disk, DIRECTORY):
             if name.startswith("checkpoint") and name != self.saved:
                 self.file_set.remove_manifest(name)
 
@@ -73,7 +74,7 @@ class Driver:
         """Crash, and open the newest manifest, whether or not its checkpoint had ended."""
         disk = self.disk.after_power_loss() if power_loss else self.disk.after_kill()
         disk.sync_directory(DIRECTORY)
-        if self.checkpoint and self._name in disk.names(DIRECTORY):
+        if self.checkpoint and self._name in original_names(disk, DIRECTORY):
             self.saved = self._name
         self._start(disk)
 
@@ -117,4 +118,6 @@ class Driver:
         """Check that a checkpoint leaves only its own files."""
         self.save_all()
         manifest = read_manifest(self.store.volume, self.saved)
-        assert self.disk.names(DIRECTORY) == sorted([self.saved, *manifest.files()])
+        assert self.disk.names(DIRECTORY) == sorted(
+            [copy for name in (self.saved, *manifest.files()) for copy in copies_of(name)]
+        )

@@ -5,10 +5,14 @@ from itertools import permutations
 import pytest
 
 from respkv.log.damage import LogDamaged
+from respkv.log.snapshot import original_names
 from respkv.storage.damage import RecordDamaged
+from respkv.storage.volume import copies_of
 from tests.commands.comparison import EXAMPLES
 from tests.storage.driver import DIRECTORY
 from tests.storage.modelled_store import ModelledStore
+
+BOTH, ORIGINAL, MIRROR = slice(None), slice(1), slice(1, None)
 
 
 @pytest.fixture
@@ -23,12 +27,19 @@ def data() -> ModelledStore:
 
 
 def contents(data: ModelledStore) -> dict[str, bytes]:
-    paths = [f"{DIRECTORY}/{name}" for name in data.disk.names(DIRECTORY)]
+    paths = [f"{DIRECTORY}/{name}" for name in original_names(data.disk, DIRECTORY)]
     return {path: data.disk.read_disk(path) for path in paths}
 
 
-def is_reported(data: ModelledStore, changes: dict[str, bytes | None]) -> bool:
+def is_reported(
+    data: ModelledStore, changes: dict[str, bytes | None], copies: slice = BOTH
+) -> bool:
     """Open a changed copy of the files; the model fails the test if the data is wrong."""
+    changes = {
+        f"{DIRECTORY}/{copy}": content
+        for path, content in changes.items()
+        for copy in copies_of(path.rpartition("/")[2])[copies]
+    }
     original, data.disk = data.disk, data.disk.durable_image()
     for path, content in changes.items():
         data.disk.remove(path)
@@ -62,6 +73,17 @@ def test_missing_and_truncated_files_are_reported(data: ModelledStore) -> None:
         assert is_reported(data, {path: None})
         for size in (0, 7, 8, -9, -8, -1, *data.random.choices(range(len(content)), k=10)):
             assert is_reported(data, {path: content[:size]})
+
+
+@pytest.mark.parametrize("copy", [ORIGINAL, MIRROR], ids=["original", "mirror"])
+def test_any_damage_to_one_copy_of_a_manifest_or_an_index_file_loses_nothing(data, copy) -> None:
+    for path, content in contents(data).items():
+        if "checkpoint" in path or "index" in path:
+            assert not is_reported(data, {path: None}, copy)
+            for at in (0, len(content) - 1, *data.random.choices(range(len(content)), k=4)):
+                flipped = content[:at] + bytes([content[at] ^ 1]) + content[at + 1 :]
+                for changed in (flipped, content[:at], content[:at].ljust(len(content), b"\0")):
+                    assert not is_reported(data, {path: changed}, copy)
 
 
 def test_a_file_under_another_name_is_reported(data: ModelledStore) -> None:

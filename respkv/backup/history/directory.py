@@ -37,7 +37,7 @@ from respkv.log.records import (
 )
 from respkv.log.recovery import recover
 from respkv.log.segment import read_damaged_segment, segment_names
-from respkv.log.snapshot import SnapshotName, read_snapshot, snapshot_name
+from respkv.log.snapshot import SnapshotName, original_names, read_snapshot, snapshot_name
 from respkv.node.multiraft import cluster_file
 from respkv.steps import Steps
 from respkv.system import system
@@ -157,7 +157,7 @@ class DataDirectory:
         self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
         if os.path.isdir(path):
             self._lock(resources)
-            names = self.fs.names(self.path)
+            names = original_names(self.fs, self.path)
             self._inspect(names)
         elif os.path.exists(path):
             self.path, names = os.path.dirname(path) or ".", [os.path.basename(path)]

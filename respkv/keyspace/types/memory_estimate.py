@@ -11,9 +11,9 @@ from respkv.keyspace.types.values import Container, Value
 
 # What each key counts towards `maxmemory`, cached or not: two objects in a dict would take this much.
 KEY_BYTES: Final = 165
-# A record with its share of a page; and a bucket with its window and their dict entry.
+# A record with its share of a page; and a bucket with its share of the hash table and the heap.
 DEADLINE_BYTES: Final = 17
-BUCKET_BYTES: Final = 170
+BUCKET_BYTES: Final = 28
 KEYSPACE_BYTES: Final = 160_000  # an empty keyspace, mostly for its modification counters
 STRING_BYTES: Final = 41  # the header of a bytes object, and its mean rounding
 SLOT_BYTES: Final = 9  # in a list, with its share of the spare capacity

@@ -6,7 +6,14 @@ from itertools import islice
 from respkv.entry import NOOP, Entry
 from respkv.keyspace.snapshots.chunk_format import read_clock_offset, read_header
 from respkv.log.entry_index import READ_ENTRIES_MAX
-from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read_snapshot, snapshots
+from respkv.log.snapshot import (
+    INHERITED_INDEX,
+    SnapshotName,
+    checkpoints,
+    original_names,
+    read_snapshot,
+    snapshots,
+)
 from respkv.replica.replica import Replica
 from respkv.storage.manifest import owner_chunks
 from respkv.storage.volume import Volume
@@ -61,7 +68,7 @@ def clock_of(volume: Volume, state: SnapshotName) -> tuple[int, int]:
     Raises:
         LogDamaged: the state is damaged.
     """
-    if state.checkpoint in volume.fs.names(volume.directory):
+    if state.checkpoint in original_names(volume.fs, volume.directory):
         chunks, offset_at = owner_chunks(volume, state.checkpoint), 2
     else:
         chunks, offset_at = read_snapshot(volume.fs, volume.directory, state.name), 1

@@ -155,6 +155,9 @@ class CheckpointScheduler:
             yield from self._waiting()
         ok = True
         for manager in managers:
+            if self.cause != DUE:  # the client is told that the checkpoint can be opened
+                yield from manager.scrubber.checking_files()
+                manager.scrubber.check_record_files()
             manager.checkpointer.save(self._resume, self.cause != DUE)
             ok &= yield from self._waiting()
         self.last_ok = ok

@@ -33,6 +33,7 @@ class Reason(Enum):
     SPACE = auto()  # it replaces files or log entries that are in the way
     RECLAIM = auto()  # it frees retired files, unless a later flush can still be undone with them
     REWRITE = auto()  # the last one is damaged
+    MIRROR = auto()  # the last one lacks a mirror, as those of release 0.4 do
     DIGEST = auto()  # the replicas are to be compared
 
 
@@ -100,7 +101,7 @@ class Checkpointer:
         if not saved.base.index or saved.is_inherited or saved.base.index in saved.pinned:
             return False
         return (
-            Reason.REWRITE in self.reasons
+            not self.reasons.isdisjoint((Reason.REWRITE, Reason.MIRROR))
             or replica.store.retired_bytes > 0
             or not saved.has_checkpoint(saved.base)
         )
@@ -143,7 +144,7 @@ class Checkpointer:
         replica, follows = self._replica, self._digests.pop_due()
         if (self._requests or follows) and not self.job.is_running:
             if self._saved.is_closed or not self._is_useful():
-                self._answer_requests(True)
+                self._answer_requests(self._saved.is_closed or Reason.REWRITE not in self.reasons)
             elif not self._is_possible():
                 self._refuse("its state is being replaced")
             elif self._awaits_split():
@@ -183,6 +184,8 @@ class Checkpointer:
         takes_digest = follows or is_cheap or (Reason.DIGEST in reasons and replica.leads)
         if Reason.REWRITE in reasons:
             rewrite_files(keyspace)
+        elif Reason.MIRROR in reasons:
+            store.use_files({}, store.attachments)
         self.dirty_bytes = dirty_bytes(keyspace)
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(

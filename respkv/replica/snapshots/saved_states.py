@@ -13,7 +13,14 @@ from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import CHECKPOINTS_VERSION, write_identity
-from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, read_snapshot, snapshots
+from respkv.log.snapshot import (
+    INHERITED_INDEX,
+    SnapshotName,
+    checkpoints,
+    original_names,
+    read_snapshot,
+    snapshots,
+)
 from respkv.log.spares import is_disk_full
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots.export import DAMAGED, exporting
@@ -40,7 +47,7 @@ def loading_state(backing: Backing, state: SnapshotName, databases: int) -> Step
     fs, directory = backing.store.volume.fs, backing.store.volume.directory
     if not state.index:
         return Keyspace(databases, backing)
-    if state.checkpoint in fs.names(directory):
+    if state.checkpoint in original_names(fs, directory):
         return (yield from opening_checkpoint(backing, state.checkpoint))
     return (yield from load_state_incrementally(snapshot_chunks(backing, state), backing))
 

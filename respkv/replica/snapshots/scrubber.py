@@ -12,10 +12,11 @@ from respkv.replica.snapshots.damage_recovery import DamageRecovery
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import PAUSED, Work
-from respkv.storage.chunk_files import read_file
+from respkv.storage.chunk_files import verifying
 from respkv.storage.compaction import scrubbing
 from respkv.storage.damage import RecordDamaged, damage_in, is_shortage
 from respkv.storage.table import Table
+from respkv.storage.volume import copies_of
 
 logger = logging.getLogger("respkv")
 
@@ -60,7 +61,46 @@ class Scrubber:
                 self._urgent_after_ms = now_ms + RETRY_MS
                 self._checkpointer.request(Reason.SPACE)  # the record may be dead by now
                 self.start()
+        self._mend_masked()
         self.job.wake()
+
+    def _mend_masked(self) -> None:
+        """Replace the files for which a reader has had to use the mirror."""
+        masked = self._storage.volume.masked
+        for name in list(masked):
+            if name in self._replica.store.indexes or name == self._saved.base.checkpoint:
+                self._rewrite(masked.pop(name))
+
+    def checking_files(self) -> Work[None]:
+        """Verify all that opening the last checkpoint needs, and request a new one if necessary."""
+        replica, saved, volume = self._replica, self._saved, self._storage.volume
+        store = replica.store
+
+        def names() -> list[str]:
+            if store.is_closed or replica.state.is_lost or saved.is_closed:
+                return []
+            manifests = [saved.base.checkpoint] if saved.has_checkpoint(saved.base) else []
+            return [*manifests, *store.indexes, *store.attachments]
+
+        for name in names():
+            held = saved.file_set.files_of(name)  # of a manifest, which can be replaced
+            try:
+                yield from verifying(volume, name)
+            except LogDamaged as damage:
+                if name in names() and held == saved.file_set.files_of(name):
+                    self._rewrite(damage)
+            except OSError as error:
+                if not is_shortage(error):
+                    raise
+        copies = {copy for name in names() for copy in copies_of(name)}
+        if not all(map(volume.size_of, copies)):
+            self._checkpointer.request(Reason.MIRROR)
+
+    def check_record_files(self) -> None:
+        """Have compaction save the records of files that were deleted or truncated."""
+        if not self._replica.state.is_lost:
+            for damage in self._replica.store.condemn_incomplete():
+                self._rewrite(damage)
 
     def start(self) -> None:
         """Begin a pass, unless one is running."""
@@ -89,21 +129,16 @@ class Scrubber:
                 raise
 
     def _checking(self) -> Work[None]:
-        replica, saved, volume = self._replica, self._saved, self._storage.volume
+        replica = self._replica
         yield from self._checking_snapshot()
-        try:
-            for step in scrubbing(replica.store, replica.keyspace.tables(), self._check_records):
-                yield step
-                if self._lost is not None:
-                    break
-            if saved.has_checkpoint(saved.base):
-                yield from map(len, read_file(volume, saved.base.checkpoint))
-        except (LogDamaged, OSError) as error:
-            self._rewrite(damage_in(error, volume.directory))
+        yield from self.checking_files()
+        for step in scrubbing(replica.store, replica.keyspace.tables(), self._check_records):
+            yield step
+            if self._lost is not None:
+                break
         if self._lost is None:
             self.damage = None
-            for damage in replica.store.condemn_incomplete():
-                self._rewrite(damage)
+            self.check_record_files()
         elif (yield from self._recovery.preparing_rebuild(self._lost)):
             self._recovery.begin(self._lost)
         else:  # the other keys stay available until another replica leads

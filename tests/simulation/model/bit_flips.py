@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX
+from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX
 from respkv.simulation.host import DIRECTORY
 from respkv.simulation.world import MILLISECOND
 from respkv.storage.volume import owner_of
@@ -24,7 +24,7 @@ def keep_flipping(node: "SimulatedNode") -> None:
         node.handle(node.save)  # most runs would have few files
     for name in disk.names(DIRECTORY) if world.happens(100) else ():
         is_data = owner_of(name) is not None or name.startswith(
-            (CHECKPOINT_PREFIX, SNAPSHOT_PREFIX)
+            (CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX)
         )
         if (
             is_data

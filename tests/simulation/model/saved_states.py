@@ -6,13 +6,19 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, checkpoints, snapshots
+from respkv.log.snapshot import (
+    CHECKPOINT_PREFIX,
+    SNAPSHOT_PREFIX,
+    checkpoints,
+    original_names,
+    snapshots,
+)
 from respkv.replica.apply.replay import apply_entry
 from respkv.simulation.host import DIRECTORY
 from respkv.simulation.machine import Machine
 from respkv.simulation.violation import Violation
 from respkv.storage.manifest import read_manifest
-from respkv.storage.volume import owner_of
+from respkv.storage.volume import copies_of, owner_of
 
 
 class Replay:
@@ -81,13 +87,13 @@ def check_durable(node: Machine, partition: int, index: int) -> None:
             sizes = {name: fields[1] for name, fields in manifest.records.items()}
             sizes.update({state.checkpoint: 1, **manifest.indexes, **manifest.attachments})
             for name, size in sizes.items():
-                if node.disk.durable_size(volume.path(name)) < size:
+                if max([node.disk.durable_size(volume.path(at)) for at in copies_of(name)]) < size:
                     raise Violation(f"{name} of {state.checkpoint} is not durable on {node.id}")
 
 
 def misplaced_files(node: Machine) -> list[str]:
     """Return the files that an idle node has but does not need, or needs but does not have."""
-    names = node.disk.names(DIRECTORY)
+    names = original_names(node.disk, DIRECTORY)
     found = {
         name
         for name in names
