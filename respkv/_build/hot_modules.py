@@ -24,7 +24,7 @@ MODULES = {
         *("blocked", "command_stats", "context", "counters", "database", "expires"),
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "slots"),
     ),
-    "keyspace/cache/": ("cache", "value_records"),
+    "keyspace/cache/": ("cache", "miss_sample", "value_records"),
     "keyspace/cluster_wide/": ("functions", "indexes", "settings", "users", "versioned"),
     "keyspace/packed/": ("base", "forms", "hash", "list", "set", "zset"),
     "keyspace/positions/": ("requests",),

@@ -119,6 +119,7 @@ class Node:
         self.clients: dict[int, Session] = {}
         self.stats = NodeStats()
         self.loaded_keys = 0  # at startup
+        self.cache_advice_bytes = 0  # a `cache-memory` to try; see `cache_watch.py`
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
         self.cluster: ClusterService | None = None  # None in standalone mode
         self.progress: LoadingProgress | None = None

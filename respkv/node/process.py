@@ -27,6 +27,7 @@ from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
 from respkv.node.acl.hash_logins import Credentials
 from respkv.node.backup.service import BackupService
+from respkv.node.cache_watch import CacheWatch
 from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
@@ -129,6 +130,7 @@ class Process:
         self._disk_watch = DiskWatch(node)
         self._disk_space = DiskSpace(node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(node)
+        self._cache_watch = CacheWatch(storage.budget, time.monotonic, time.thread_time)
         node.search = SearchScheduler(node)
         self._sentinel = SentinelPort(node)
         self._install_wal(wal)
@@ -508,6 +510,7 @@ class Process:
             self._runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
             self.node.checkpoints.tick()
             self._runtime.storage.trim_cache(self._config["cache-memory"])
+            self.node.cache_advice_bytes = self._cache_watch.tick(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.
             if (ticks % 10 == 0 or not self._wal.full) and not self._stopping.is_set():
                 self._disk_space.replenish_spares()

@@ -17,6 +17,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
+from respkv.system.cgroup import cgroup_memory_limits
 from respkv.system.posix import Posix
 
 _libc: Final = ctypes.CDLL(None)
@@ -121,6 +122,9 @@ class Linux(Posix):
                 return file.read(64).strip()
         except OSError:
             return b""
+
+    def memory_limit_bytes(self) -> int:
+        return min([self.memory_bytes(), *cgroup_memory_limits()])
 
     def share_heap(self) -> None:
         # glibc has up to eight arenas a core, and each keeps its threads' largest freed buffers.

@@ -174,6 +174,10 @@ class System(ABC):
         """Return how much memory the machine has; 0: unknown."""
         return 0
 
+    def memory_limit_bytes(self) -> int:
+        """Return the machine's memory, or a lower limit on this process's group; 0: unknown."""
+        return self.memory_bytes()
+
     def share_heap(self) -> None:
         """Make all threads allocate from one heap; call it before any thread starts."""
 

@@ -41,6 +41,7 @@ OWN: Final = {
     "aof_current_size": ("gauge", "log_bytes", "Size of the WAL"),
     "cache_bytes": ("gauge", "cache_bytes", "Memory of the cached values that can be evicted"),
     "cache_limit_bytes": ("gauge", "cache_limit_bytes", "The value of cache-memory"),
+    "cache_advice_bytes": ("gauge", "cache_advice_bytes", "A cache-memory to try; 0: no advice"),
     "cache_pinned_bytes": ("gauge", "cache_pinned_bytes", "Values that stay in memory"),
     "cache_keys": ("gauge", "cache_keys", "Keys whose values are in memory"),
     "cache_hits": ("counter", "cache_hits_total", "Lookups that found a value in memory"),

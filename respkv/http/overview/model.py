@@ -12,6 +12,7 @@ class Storage(TypedDict):
 
     cache_bytes: int
     cache_limit_bytes: int
+    cache_advice_bytes: int  # a `cache-memory` to try; 0 without advice
     cache_pinned_bytes: int
     cache_hits: int
     cache_misses: int

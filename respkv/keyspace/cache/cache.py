@@ -11,6 +11,7 @@ evicting another costs more than reading or writing its record.
 from typing import Final
 
 from respkv.keyspace.cache.attachments import AttachmentReader, attachment_chunks
+from respkv.keyspace.cache.miss_sample import MissSample
 from respkv.keyspace.cache.value_records import (
     ATTACHED,
     ATTACHED_BYTES,
@@ -78,6 +79,7 @@ class CacheBudget:
         self.used_bytes = 0
         self.hits = 0
         self.misses = 0  # lookups that have read a record
+        self.sample: MissSample | None = None  # set by `node/cache_watch.py`
         self.is_partial = False  # some key has been outside its cache, so commands are probed
         self.caches: list[Cache] = []
         self._copied_bytes = 0
@@ -185,10 +187,15 @@ class Cache:
         """
         if self.is_complete():
             return None
+        sample = self.budget.sample
+        if sample is not None:
+            sample.begin_lookup()
         position, body = self.table.find(key)
         if position < 0:
             return None
         self.budget.misses += 1
+        if sample is not None:
+            sample.note_miss(self._first_number + position, key, body)
         if now_ms >= 0 and body[0] == STRING and self._bypasses(position, len(body)):
             payload = payload_in(body)
             cached = CachedKey(key, payload, position)

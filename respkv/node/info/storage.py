@@ -12,6 +12,7 @@ def storage_fields(node: Node) -> dict[str, object]:
     return {
         "cache_bytes": budget.used_bytes,
         "cache_limit_bytes": node.config["cache-memory"],
+        "cache_advice_bytes": node.cache_advice_bytes,
         "cache_pinned_bytes": sum([database.pinned_bytes() for database in databases]),
         "cache_keys": sum([database.cached_keys() for database in databases]),
         "cache_hits": budget.hits,

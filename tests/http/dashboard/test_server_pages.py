@@ -14,6 +14,7 @@ from tests.http.dashboard import many_keys
 from tests.http.dashboard.browser import HTML, dashboard, figure, log_in, open_page, region, run
 from tests.http.dashboard.tour import PASSWORD, add_sample_data
 from tests.http.nginx import Nginx
+from tests.node.stats.test_cache_advice import read_until_advised
 
 pytestmark = pytest.mark.ecosystem
 
@@ -154,3 +155,19 @@ def test_the_pages_agree_and_stop_claiming_health_without_updates(page, client, 
     expect(region(page, "Clients")).to_contain_text("Unavailable")
     open_page(page, "Overview")
     expect(page.get_by_role("heading", level=1)).to_have_text("Status unknown")
+
+
+def test_the_advice_to_enlarge_the_cache_is_shown_until_it_is_followed(browser, tmp_path):
+    with (
+        ServerProcess(tmp_path / "data", "--cache-memory", "1mb") as node,
+        HttpServer(node.port) as front,
+        dashboard(browser, f"http://127.0.0.1:{front.port}") as page,
+    ):
+        command = f"CONFIG SET cache-memory {read_until_advised(node) >> 20}mb"
+        advice = page.get_by_role("note")
+        expect(advice).to_contain_text(command)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Healthy")
+        open_page(page, "Nodes")
+        expect(advice).to_contain_text(command)
+        node.ask(command.encode())
+        expect(advice).to_have_count(0)

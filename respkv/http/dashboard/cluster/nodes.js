@@ -55,6 +55,7 @@ function card(node, overview, redraw) {
     ),
     historyChart({ title: `Commands on ${node.name}`, series: [calls], format: rate, peakMin: 4 }, redraw),
     node.up && problems.map((problem) => h("p", { class: "notice degraded" }, shortened(problem))),
+    cacheAdvice(node),
     node.up
       ? facts([
           ["Partitions led", `${node.leads} of ${overview.partitions.length}`],
@@ -75,6 +76,18 @@ function card(node, overview, redraw) {
     h("p", { class: "address" }, h("code", null, node.address), node.id !== node.address && h("code", { title: node.id }, node.id.slice(0, 8))),
     memberButtons(node),
     overview.is_dev && devButtons(node),
+  );
+}
+
+/** Return the node's advice to enlarge its cache, if it has any. */
+export function cacheAdvice(node) {
+  const size = node.up && node.storage?.cache_advice_bytes;
+  if (!size) return false;
+  return h(
+    "p",
+    { class: "notice", role: "note", "data-id": `cache-advice-${node.id}` },
+    `Cache misses take a large share of the CPU time of ${node.address}. If its host has the memory to spare, run this on that node: `,
+    h("code", null, `CONFIG SET cache-memory ${size / 2 ** 20}mb`),
   );
 }
 

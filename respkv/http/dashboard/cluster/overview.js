@@ -8,6 +8,7 @@ import { chip, column, table } from "../lib/parts.js";
 import { chartSection, fetchHistory } from "./charts.js";
 import { devPanel } from "./dev.js";
 import { hero, operationCard, problemCard, tiles } from "./health.js";
+import { cacheAdvice } from "./nodes.js";
 import { drawRing } from "./ring.js";
 
 export const title = "Overview";
@@ -33,6 +34,7 @@ export function update(main) {
     overview.is_dev && devPanel(),
     problemCard(overview),
     operationCard(overview),
+    live.nodes.map(cacheAdvice),
     tiles(overview),
     chartSection(redraw),
     eventCard(overview),
