@@ -50,6 +50,7 @@ from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.search import search, search_vectors
 from bench.small_values import small_values
 from bench.storage.all_data import all_data
+from bench.storage.misses import MISSES_SECONDS, misses
 from bench.storage.one_node import cold_data, many_keys, overwrites
 from bench.storage.rates import cache_rates
 from bench.storage.split import split
@@ -83,6 +84,7 @@ SCENARIOS = {
     "all-data": all_data,
     "split": split,
     "cache-rates": cache_rates,
+    "misses": misses,
     "huge-commands": huge_commands,
     "production": production,
     "cluster": cluster,
@@ -292,7 +294,8 @@ def main() -> int:
         type=int,
         nargs="+",
         default=[],
-        help="numbers of keys for many-keys, overwrites, cold-data, all-data, split and cache-rates",
+        help="numbers of keys for many-keys, overwrites, cold-data, all-data, split, cache-rates "
+        "and misses",
     )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
@@ -306,7 +309,7 @@ def main() -> int:
         type=float,
         help=f"duration of one measurement (default: {DEFAULT_SECONDS}; an application workload "
         "runs until the servers have taken a snapshot, but at most for --minutes; "
-        f"steady-tail: {TAIL_SECONDS})",
+        f"steady-tail: {TAIL_SECONDS}; misses: {MISSES_SECONDS})",
     )
     parser.add_argument(
         "--log-share",

@@ -64,7 +64,24 @@ def replay(
     open_loop: OpenLoop | None = None,
     watch: Watch = nullcontext,
 ) -> Measurement:
-    """Send a workload for `seconds`, and delete its data afterwards.
+    """Send a workload as `run_units` does, and delete its data afterwards."""
+    measurement = run_units(
+        nodes, prepared, seconds, until_snapshot, open_loop=open_loop, watch=watch
+    )
+    flush(nodes)
+    return measurement
+
+
+def run_units(
+    nodes: RespNodes,
+    prepared: Prepared,
+    seconds: float,
+    until_snapshot: bool = False,
+    *,
+    open_loop: OpenLoop | None = None,
+    watch: Watch = nullcontext,
+) -> Measurement:
+    """Send a workload for `seconds`, after a warm-up.
 
     With `until_snapshot`, the run ends as soon as the nodes have completed one snapshot each, on
     average. A snapshot that is under way at the end is awaited, and its CPU time counts.
@@ -105,7 +122,6 @@ def replay(
     ) as driver:
         measurement = _measure(driver, nodes, until_snapshot, watch)
     send_to_all(ports, prepared.server_cleanup)
-    flush(nodes)
     return measurement
 
 

@@ -15,6 +15,7 @@ from respkv.wire.run import encode_command
 
 UNITS = 100_000  # of a synthetic workload, for all clients together; each repeats its own
 _SCRIPT_CALLS = (b"EVAL", b"EVALSHA")
+_HEADER = struct.Struct("IIII")
 
 
 @dataclass(frozen=True)
@@ -71,6 +72,19 @@ def prepare_streams(
     return Prepared(path, [], [], [])
 
 
+def prepare_encoded(
+    path: Path, clients: int, replies: int, units_of: Callable[[int], Iterable[bytes]]
+) -> Prepared:
+    """Replace the file with each client's encoded units, which are for a standalone server."""
+
+    def with_headers(client: int) -> list[bytes]:
+        return [_HEADER.pack(0, False, replies, len(data)) + data for data in units_of(client)]
+
+    path.unlink(missing_ok=True)
+    _write(path, clients, with_headers)
+    return Prepared(path, [], [], [])
+
+
 def client_tag(client: int) -> bytes:
     """Return the hash tag that replaces the key prefix in a client's copy of a recording."""
     # Of the same length, because BullMQ also sends key names inside MessagePack.
@@ -92,7 +106,7 @@ def _encoded(units: Iterable[Unit]) -> Iterable[tuple[Unit, bytes]]:
 
 
 def _header(unit: Unit, slot: int, data: bytes) -> bytes:
-    return struct.pack("IIII", slot, may_write(unit), len(unit), len(data))
+    return _HEADER.pack(slot, may_write(unit), len(unit), len(data))
 
 
 def unit_slot(unit: Unit) -> int:

@@ -11,18 +11,19 @@ POLICY = "everysec"
 
 
 class OneNode(RespNodes):
-    """A standalone server of any build."""
+    """A standalone server of any build, with the further options in `more`."""
 
-    def __init__(self, build: Build, home: Path) -> None:
+    def __init__(self, build: Build, home: Path, *more: str) -> None:
         super().__init__(home, 1)
-        self._build = build
+        self.build = build
+        self._more = more
         [node] = self.nodes
         self.port = node.port
-        node.argv = build.command(str(node.port), str(node.directory), POLICY)
+        node.argv = build.command(str(node.port), str(node.directory), POLICY, *more)
 
     def command_line(self) -> str:
         """Return the command line as printed in reports."""
-        return self._build.command_line(POLICY)
+        return self.build.command_line(POLICY, *self._more)
 
     def is_ready(self) -> bool:
         """Return whether the server accepts writes."""

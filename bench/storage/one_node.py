@@ -1,7 +1,6 @@
 """A standalone server with much data. Except for `many-keys`, a scenario has one round, as it takes minutes."""
 
 import contextlib
-import os
 import time
 from functools import partial
 
@@ -12,6 +11,7 @@ from bench.harness.processes import Server, running
 from bench.report import BASELINE, Figure
 from bench.storage.loads import GET, KEY, MIX, SET, VALUE, at_random, in_order, send, template
 from bench.storage.meters import MB, Figures, longest_wait_ms, peak_of
+from bench.storage.page_cache import evict_files
 from respkv.storage.volume import KINDS, RECORDS
 
 SIZES = (1_000_000, 10_000_000)
@@ -132,7 +132,7 @@ def _use_cold_data(bench: Bench, server: Server, keys: int, figures: Figures) ->
             "APPEND": template(b"APPEND", b"x"),
         }.items():
             server.snapshot()
-            _drop_from_page_cache(server)
+            evict_files(server.directory)
             began, read_before = time.perf_counter(), server.device_read_bytes()
             with (
                 longest_wait_ms(port, b"PING") as ping,
@@ -145,11 +145,3 @@ def _use_cold_data(bench: Bench, server: Server, keys: int, figures: Figures) ->
             add(f"longest PING beside cold {name}", ping.value, "ms")
             add(f"longest GET of a cached key beside cold {name}", cached.value, "ms")
     add("peak anonymous memory", memory.value / MB, "MB")
-
-
-def _drop_from_page_cache(server: Server) -> None:
-    """Drop the server's own files; only their synced pages can go."""
-    for path in server.directory.iterdir():
-        if path.is_file():
-            with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
