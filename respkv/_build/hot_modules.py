@@ -8,7 +8,7 @@ MODULES = {
     "": ("buffers", "clock", "entry"),
     "acl/": ("prepared",),
     "commands/": ("arguments", "key_specs", "lists", "routing", "sets", "strings", "table"),
-    "commands/common/": ("blocking", "scores"),
+    "commands/common/": ("blocking", "operands", "scores", "value_keys"),
     "commands/generic/": ("expire", "keys", "once"),
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),

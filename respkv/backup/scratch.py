@@ -105,6 +105,9 @@ class _AnonymousFiles(RealFileSystem):
         if path in self._files:
             self._files.pop(path).close()
 
+    def free_bytes(self, directory: str) -> int:
+        return super().free_bytes(scratch_directory())
+
     def remove_all(self) -> None:
         for path in list(self._files):
             self.remove(path)

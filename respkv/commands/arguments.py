@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.errors import CommandError, NotAnInteger, WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import Container, StringValue
+from respkv.keyspace.types.values import Container, StringValue, Value, type_name
 from respkv.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)
@@ -92,13 +92,27 @@ def wrapped_int64(number: int) -> int:
     return ((number + (1 << 63)) & ((1 << 64) - 1)) - (1 << 63)
 
 
-def lookup_string(keyspace: Keyspace, key: bytes) -> StringValue | None:
+def lookup_string(keyspace: Keyspace, key: bytes, is_source: bool = False) -> StringValue | None:
     """Return the string at `key`, or None if the key does not exist.
+
+    A source is one of many that a command only reads, so a large one does not enter the cache.
 
     Raises:
         WrongType: the key holds another type.
     """
-    value = keyspace.lookup(key)
+    value = keyspace.peek(key, is_access=True) if is_source else keyspace.lookup(key)
     if isinstance(value, Container):
+        raise WrongType
+    return value
+
+
+def glance_at(keyspace: Keyspace, key: bytes, wanted_type: str) -> Value | None:
+    """Return `Keyspace.glance` of a key.
+
+    Raises:
+        WrongType: the key holds another type.
+    """
+    value = keyspace.glance(key)
+    if value is not None and type_name(value) != wanted_type:
         raise WrongType
     return value

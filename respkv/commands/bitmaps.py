@@ -195,7 +195,7 @@ def bitop(keyspace: Keyspace, argv: Argv) -> int:
         )
     if operation == b"NOT" and len(argv) != 4:
         raise CommandError(b"ERR BITOP NOT must be called with a single source key.")
-    sources = [lookup_string(keyspace, source) or b"" for source in argv[3:]]
+    sources = [lookup_string(keyspace, source, is_source=True) or b"" for source in argv[3:]]
     size = max(map(len, sources))
     result = _combine_strings(operation, sources, size)
     if size:

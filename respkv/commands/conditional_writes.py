@@ -34,7 +34,7 @@ def delex(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) not in (2, 4):
         raise WrongArity(b"delex")
     key = argv[1]
-    value = keyspace.lookup(key)
+    value = keyspace.glance(key) if len(argv) == 2 else keyspace.lookup(key)
     if value is None:
         return 0
     if len(argv) == 2:

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Final
 
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.append import TrimOptions
 from respkv.commands.streams.reads import ReadOptions
@@ -30,6 +30,7 @@ from respkv.keyspace.eviction import sum_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES
 from respkv.keyspace.rdb.values import STRING
+from respkv.keyspace.strings.long_string import LONG_BYTES
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Group
@@ -46,6 +47,7 @@ _DIFFERENCES: Final = frozenset((b"SDIFFSTORE", b"ZDIFFSTORE"))
 _KEY_WALKS: Final = frozenset((b"KEYS", b"SCAN", b"CLUSTERSCAN", b"DEBUG"))
 _RENAMES: Final = (b"RENAME", b"RENAMENX", b"MOVE")
 _RANGED_ITEM_BYTES: Final = 200
+_OFFSET_BITS: Final = {b"SETRANGE": 8, b"SETBIT": 1, b"BITFIELD": 64}  # at most, for each unit
 
 
 def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes]:
@@ -70,6 +72,19 @@ def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, b
     if name in _DIFFERENCES:
         return sizes[0] if sizes else 0, destination
     return sum(sizes), destination
+
+
+def padded_length(command: Command, argv: Argv) -> int:
+    """Return the most that SETRANGE, SETBIT or BITFIELD stores for the bytes before its offset."""
+    command, argv = _called(command, argv)
+    bits_per_unit = _OFFSET_BITS.get(command.name, 0)
+    if not bits_per_unit:
+        return 0
+    offsets = [
+        int64_or_none(word.removeprefix(b"#")) or 0
+        for word in (argv[4:] if command.name == b"BITFIELD" else argv[2:3])
+    ]
+    return min(max([0, *offsets]) * bits_per_unit // 8, LONG_BYTES)  # a longer string is sparse
 
 
 def renamed_key(command: Command, argv: Argv) -> bytes | None:
@@ -130,7 +145,7 @@ def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv)
         if count is not None:
             return max(count(database, argv), len(argv))
         if command.flags & EXPANDS:
-            cost, _ = estimate_cost(command, argv, lambda key: _value_cost(database.get(key)))
+            cost, _ = estimate_cost(command, argv, lambda key: _value_cost(database.peek(key)))
             return max(cost // ITEM_BYTES, len(argv))
     except (CommandError, RecordDamaged):
         pass  # the command itself will report the error

@@ -39,6 +39,10 @@ class KeySpec:
         """Return whether (first, last, step) alone locates the keys."""
         return not (self.keyword or self.counted or self.unknown)
 
+    def reads_value(self) -> bool:
+        """Return False if the keys are only overwritten or removed."""
+        return not self.access.startswith(("OW", "RM"))
+
     def incomplete(self) -> bool:
         """Return whether the command may have keys that no specification covers."""
         return "incomplete" in self.access

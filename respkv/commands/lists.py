@@ -3,7 +3,7 @@
 from functools import partial
 from typing import cast
 
-from respkv.commands.arguments import INT64_MIN, parse_int64, parse_natural
+from respkv.commands.arguments import INT64_MIN, glance_at, parse_int64, parse_natural
 from respkv.commands.common.blocking import (
     NOT_SERVED,
     block,
@@ -14,7 +14,17 @@ from respkv.commands.common.blocking import (
 )
 from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import BLOCKING, DENYOOM, FAST, NOSCRIPT, READONLY, WRITE, Argv, command
+from respkv.commands.table import (
+    BLOCKING,
+    DENYOOM,
+    FAST,
+    KEY_ONLY,
+    NOSCRIPT,
+    READONLY,
+    WRITE,
+    Argv,
+    command,
+)
 from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
@@ -57,9 +67,9 @@ def rpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop(keyspace, argv, left=False)
 
 
-@command(arity=2, flags=READONLY | FAST, group="list", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="list", keys=(1, 1, 1), access="RO")
 def llen(keyspace: Keyspace, argv: Argv) -> int:
-    list_ = _lookup_any(keyspace, argv[1])
+    list_ = glance_at(keyspace, argv[1], "list")
     return 0 if list_ is None else len(list_)
 
 

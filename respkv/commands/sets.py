@@ -1,15 +1,16 @@
 """Set commands: membership, union, intersection and difference, random members, and SSCAN."""
 
-from itertools import chain, compress
+from itertools import compress
 from typing import cast
 
-from respkv.commands.arguments import parse_natural, parse_positive
+from respkv.commands.arguments import glance_at, parse_natural, parse_positive
 from respkv.commands.common.incremental_algebra import (
     incremental_count,
     incremental_difference,
     incremental_intersection,
     incremental_union,
 )
+from respkv.commands.common.operands import Operand, operands_at
 from respkv.commands.common.random_picks import parse_picks, pick, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.key_specs import KeySpec
@@ -17,6 +18,7 @@ from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
     FAST,
+    KEY_ONLY,
     READONLY,
     UNORDERED,
     VARIES,
@@ -104,9 +106,9 @@ def smismember(keyspace: Keyspace, argv: Argv) -> list[int]:
     return [int(member in positions) for member in argv[2:]]
 
 
-@command(arity=2, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="set", keys=(1, 1, 1), access="RO")
 def scard(keyspace: Keyspace, argv: Argv) -> int:
-    set_ = _lookup_any(keyspace, argv[1])
+    set_ = glance_at(keyspace, argv[1], "set")
     return 0 if set_ is None else len(set_)
 
 
@@ -145,7 +147,7 @@ def _lookup_any(keyspace: Keyspace, key: bytes) -> Set | PackedSet | None:
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
-    if min(_sizes(sets)) >= LONG_ITEMS:
+    if min(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
         return incremental_intersection(_copy_members(sets))
     return _reply(keyspace, _intersection(sets, 0))
 
@@ -163,7 +165,7 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
             raise BadSyntax
         limit = parse_natural(argv[position + 1], b"ERR LIMIT can't be negative")
     sets = _distinct(_lookup_sets(keyspace, argv[2 : 2 + count]))
-    if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS:
+    if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS and _are_in_memory(sets):
         return incremental_count(_copy_members(sets), limit)
     return len(_intersection(sets, limit))
 
@@ -178,7 +180,7 @@ def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
-    if sum(_sizes(sets)) >= LONG_ITEMS:
+    if sum(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
         return incremental_union(_copy_members(sets))
     return _reply(keyspace, _union(sets))
 
@@ -187,10 +189,10 @@ def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     found = _distinct(_lookup_sets(keyspace, argv[2:]))
-    sets = [set_ for set_ in found if set_ is not None]
+    sets = [set_ for set_ in found if set_.size]
     if not sets:
         return _store(keyspace, argv[1], [], b"sunionstore")
-    union = sets[0].of_union(sets[1:])
+    union = _set_of(sets[0]).of_union(map(_set_of, sets[1:]))
     keyspace.set(argv[1], packed_if_small(union))
     keyspace.notify(SET, b"sunionstore", argv[1])
     return len(union)
@@ -200,7 +202,7 @@ def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
 def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     first, *others = _lookup_sets(keyspace, argv[1:])
     sets = [first, *_distinct(others)]
-    if _sizes(sets)[0] >= LONG_ITEMS:
+    if first.size >= LONG_ITEMS and _are_in_memory(sets):
         return incremental_difference(_copy_members(sets))
     return _reply(keyspace, _difference(sets))
 
@@ -212,36 +214,44 @@ def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], _difference([first, *_distinct(others)]), b"sdiffstore")
 
 
-def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Set | None]:
-    return [lookup_set(keyspace, key) for key in keys]
+def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Operand]:
+    return operands_at(keyspace, keys, ("set",))
 
 
-def _distinct(sets: list[Set | None]) -> list[Set | None]:
+def _set_of(operand: Operand) -> Set:
+    value = operand.load()
+    return value if isinstance(value, Set) else Set()
+
+
+def _distinct(sets: list[Operand]) -> list[Operand]:
     """Drop repeated sets: naming a key twice does not change the result."""
     return list({id(set_): set_ for set_ in sets}.values())
 
 
-def _sizes(sets: list[Set | None]) -> list[int]:
-    return [0 if set_ is None else len(set_) for set_ in sets]
+def _sizes(sets: list[Operand]) -> list[int]:
+    return [set_.size for set_ in sets]
 
 
-def _copy_members(sets: list[Set | None]) -> list[list[bytes]]:
-    return [[] if set_ is None else set_.members.items.copy() for set_ in sets]
+def _are_in_memory(sets: list[Operand]) -> bool:
+    return not any([set_.is_on_disk() for set_ in sets])
 
 
-def _intersection(sets: list[Set | None], limit: int) -> list[bytes]:
+def _copy_members(sets: list[Operand]) -> list[list[bytes]]:
+    return [_set_of(set_).members.items.copy() for set_ in sets]
+
+
+def _intersection(sets: list[Operand], limit: int) -> list[bytes]:
     """Return at most `limit` common members (0: all), in the order of the smallest set."""
-    present = [set_ for set_ in sets if set_ is not None]
-    if len(present) < len(sets):
-        return []
-    present.sort(key=len)  # a stable sort, so that all replicas get the same order
-    common = present[0].members.items
-    if limit:
-        return _first_common(common, present[1:], limit)
-    for other in present[1:]:
-        positions = other.members.positions
-        common = [member for member in common if member in positions]
-    return common if len(present) > 1 else common.copy()
+    # A stable sort, so that all replicas get the same order.
+    smallest, *others = sorted(sets, key=lambda set_: set_.size)
+    common = _set_of(smallest).members.items
+    if limit and _are_in_memory(others):
+        return _first_common(common, [_set_of(other) for other in others], limit)
+    for other in others:
+        if common:
+            positions = _set_of(other).members.positions
+            common = [member for member in common if member in positions]
+    return common[: limit or len(common)]
 
 
 def _first_common(candidates: list[bytes], others: list[Set], limit: int) -> list[bytes]:
@@ -257,19 +267,19 @@ def _first_common(candidates: list[bytes], others: list[Set], limit: int) -> lis
     return common
 
 
-def _union(sets: list[Set | None]) -> list[bytes]:
-    items = [set_.members.items for set_ in sets if set_ is not None]
-    return list(dict.fromkeys(chain.from_iterable(items)))
+def _union(sets: list[Operand]) -> list[bytes]:
+    members: dict[bytes, None] = {}
+    for set_ in sets:
+        members.update(dict.fromkeys(_set_of(set_).members.items))
+    return list(members)
 
 
-def _difference(sets: list[Set | None]) -> list[bytes]:
+def _difference(sets: list[Operand]) -> list[bytes]:
     """Return the members of the first set that are in no other set, in the first set's order."""
-    if sets[0] is None:
-        return []
-    left = sets[0].members.items.copy()
+    left = _set_of(sets[0]).members.items.copy()
     for other in sets[1:]:
-        if other is not None:
-            positions = other.members.positions
+        if left and other.size:
+            positions = _set_of(other).members.positions
             left = [member for member in left if member not in positions]
     return left
 

@@ -6,6 +6,7 @@ from respkv.commands.arguments import (
     INT64_MAX,
     INT64_MIN,
     SMALL_INT_MAX,
+    glance_at,
     int64_or_none,
     lookup_string,
     parse_int64,
@@ -13,7 +14,7 @@ from respkv.commands.arguments import (
 from respkv.commands.common import long_double
 from respkv.commands.common.conditions import COMPARISONS, satisfies
 from respkv.commands.common.semantics import accepts_newer_option
-from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.errors import (
     BadSyntax,
     CommandError,
@@ -80,7 +81,7 @@ def store_string(
 
 @command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="OW insert")
 def setnx(keyspace: Keyspace, argv: Argv) -> int:
-    if keyspace.lookup(argv[1]) is not None:
+    if keyspace.glance(argv[1]) is not None:
         return 0
     keyspace.set(argv[1], argv[2])
     keyspace.notify(STRING, b"set", argv[1])
@@ -178,7 +179,7 @@ def msetnx(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2 == 0:
         raise WrongArity(b"msetnx")
     for key in argv[1::2]:
-        if keyspace.lookup(key) is not None:
+        if keyspace.glance(key) is not None:
             return 0
     for position in range(1, len(argv), 2):
         keyspace.set(argv[position], argv[position + 1])
@@ -362,7 +363,7 @@ class StringOptions:
         """Return whether a key meets the condition, which must be set."""
         if self.operand is not None:
             return satisfies(lookup_string(keyspace, key), self.condition, self.operand)
-        return (keyspace.lookup(key) is None) == (self.condition == b"NX")
+        return (keyspace.glance(key) is None) == (self.condition == b"NX")
 
     def parse(self, keyspace: Keyspace, argv: list[bytes], first: int, for_set: bool) -> None:
         """Parse argv[first:] as the options of SET if `for_set`, else as those of GETEX.
@@ -455,9 +456,9 @@ def append(keyspace: Keyspace, argv: Argv) -> int:
     return size
 
 
-@command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="string", keys=(1, 1, 1), access="RO")
 def strlen(keyspace: Keyspace, argv: Argv) -> int:
-    value = lookup_string(keyspace, argv[1])
+    value = glance_at(keyspace, argv[1], "string")
     return 0 if value is None else len(value)
 
 

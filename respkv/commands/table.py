@@ -43,6 +43,7 @@ NO_MULTI: Final = 1 << 17
 MOVABLE_KEYS: Final = 1 << 18
 ALLOW_BUSY: Final = 1 << 19
 # Our own flags, mostly about how a command is executed.
+KEY_ONLY: Final = 1 << 22  # needs at most its keys' existence, type, size and deadline
 INDEXED: Final = 1 << 23  # names an index instead of keys, and may have to wait for it
 CONNECTION: Final = 1 << 24  # the node runs handler(session, argv), which is never logged
 INTERNAL: Final = 1 << 25  # unlisted; only for log entries, unless it is CONNECTION or ADMIN
@@ -113,6 +114,8 @@ class Command:
         if movable:
             self.flags |= MOVABLE_KEYS
         self.has_several_keys: bool = first != last or self.flags & MOVABLE_KEYS != 0
+        self.reads_values: bool = not flags & KEY_ONLY and any([at.reads_value() for at in specs])
+        self.has_variable_access: bool = any(["variable_flags" in at.access for at in specs])
         self.group = group
         self.categories: tuple[str, ...] = categories
         self.tips = tips

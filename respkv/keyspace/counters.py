@@ -17,6 +17,11 @@ COUNTER_MASK: Final = COUNTERS - 1
 SHORT_MAX: Final = 48  # bytes of a key
 
 
+def counter_of(db: int, key: bytes) -> int:
+    """Return the number of a key's counter."""
+    return crc32(key, crc32(b"%d" % db)) & COUNTER_MASK
+
+
 def count_keys(counters: vec[u64], keys: list[bytes], dbs: tuple[int, ...]) -> None:
     """Bump the counter of each key in each of the databases."""
     long_keys = _count_short_keys(counters, keys, [_counters_of_zeros(db) for db in dbs])

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import Cache, CachedKey
+from respkv.keyspace.cache.value_records import decode
 from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.lru_lfu import AccessHistory
@@ -12,9 +13,10 @@ from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import Container, Value
+from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
-from respkv.storage.records import size_at
-from respkv.storage.table import Table
+from respkv.storage.records import SMALL_BYTES_MAX, size_at
+from respkv.storage.table import Table, payload_in
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
 
@@ -54,8 +56,25 @@ class Database:
         return self.cache.table.count
 
     def contains(self, key: bytes) -> bool:
-        """Return whether `key` is stored; it is cached then."""
-        return self.cache.find(key) is not None
+        """Return whether `key` is stored."""
+        return self.cache.head(key) is not None
+
+    def glance(self, key: bytes) -> Value | None:
+        """Like `peek`, but the value may be `Unloaded`."""
+        cached = self.cache.head(key)
+        return None if cached is None else cached.value
+
+    def loss_of(self, key: bytes) -> RecordLost | None:
+        """Return the error for reading `key`, if its value is known to be lost."""
+        table = self.cache.table
+        if not table.lost or key in self.cache.by_key:
+            return None
+        cached = self.cache.head(key) if table.likely_address(key) in table.lost else None
+        return None if cached is None else cached.loss()
+
+    def has_lost_keys(self) -> bool:
+        """Return whether `loss_of` may find any."""
+        return len(self.cache.table.lost) > 0
 
     def get(self, key: bytes) -> Value | None:
         """Return the value of `key`, None if it is not stored; it is cached then."""
@@ -64,12 +83,11 @@ class Database:
 
     def peek(self, key: bytes) -> Value | None:
         """Like `get`, without caching the key."""
-        position = self.cache.position_of(key)
-        return None if position < 0 else self.cache.item_at(position)[1]
-
-    def value_of(self, key: bytes) -> Value:
-        """Like `get`, for a key that is known to be stored."""
-        return self.stored(key).value
+        cached = self.cache.by_key.get(key)
+        if cached is not None:
+            return cached.value
+        record = None if self.cache.is_complete() else self.cache.table.find(key)
+        return None if record is None else decode(record.data[0], payload_in(record.data), ())
 
     def get_cached(self, key: bytes) -> Value | None:
         """Return the value of `key` if it is in memory."""
@@ -80,59 +98,62 @@ class Database:
         """Return the deadline of `key`, None if it has none or is not stored."""
         cached = self.cache.by_key.get(key)
         deadline_ms = -1 if cached is None else cached.deadline_ms
-        if cached is None and self.deadlines.count:
-            position = self.cache.position_of(key)
-            deadline_ms = -1 if position < 0 else self.deadlines.at(position)
+        if cached is None and self.deadlines.count and (cached := self.cache.head(key)) is not None:
+            deadline_ms = cached.deadline_ms
         return None if deadline_ms < 0 else deadline_ms
 
     def rewrite_bytes(self, key: bytes) -> int:
         """Estimate how much must be written if `key` is renamed, without reading it."""
         return self.cache.rewrite_bytes(key)
 
-    def key_at(self, position: int) -> bytes:
-        """Return the key at a position below `size()`."""
+    def disk_bytes(self, key: bytes) -> int:
+        """Estimate how much more the disk must hold if `key` changes, without reading it."""
+        return self.cache.disk_bytes(key)
+
+    def key_at(self, position: int) -> bytes | None:
+        """Return the key at a position below `size()`; None if its name is lost."""
         return self.cache.key_at(position)
 
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position below `size()`."""
         return self.cache.item_at(position)
 
-    def probe_key(self, key: bytes, probe: Probe) -> None:
-        """Probe the record that a lookup of `key` would read, if any."""
+    def probe_key(self, key: bytes, probe: Probe, needs_value: bool) -> None:
+        """Probe the record or the head that a lookup of `key` would read, if any."""
         cache = self.cache
-        if cache.is_complete() or cache.table.is_dropped:
-            return
         cached = cache.by_key.get(key)
         if cached is not None:
             cached.is_used = True  # so that it is still cached at the lookup
-        elif address := cache.table.likely_address(key):
-            probe.add(cache.table.file_at(address), address)
+        elif not cache.is_complete():
+            probe.add_record(cache.table, key, needs_value)
 
-    def probe_position(self, position: int, probe: Probe) -> int:
+    def probe_position(self, position: int, probe: Probe, needs_value: bool = False) -> int:
         """Like `probe_key`, for a position below `size()`; return the bytes to be read."""
         if position in self.cache.by_position:
             return 0
-        address = self.cache.table.address(position)
-        probe.add(self.cache.table.file_at(address), address)
-        return size_at(address)
+        probe.add_position(self.cache.table, position, needs_value)
+        size = int(size_at(self.cache.table.address(position)))
+        return size if needs_value else min(size, SMALL_BYTES_MAX)
 
-    def probe_range(self, start: int, end: int, bytes_max: int, probe: Probe) -> int:
+    def probe_range(
+        self, start: int, end: int, bytes_max: int, probe: Probe, needs_values: bool = False
+    ) -> int:
         """Probe from `end` down to `start`, or about `bytes_max`; return the last position."""
         if self.cache.is_complete():
             return start
         while end > start and bytes_max > 0:
             end -= 1
-            bytes_max -= self.probe_position(end, probe)
+            bytes_max -= self.probe_position(end, probe, needs_values)
         return end
 
     def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
-        """Return a new list of the keys at `start` <= position < `end`."""
+        """Return a new list of the keys at `start` <= position < `end` that have a name."""
         stop = self.size() if end is None else min(end, self.size())
-        return [self.cache.key_at(position) for position in range(start, stop)]
+        return [key for at in range(start, stop) if (key := self.cache.key_at(at)) is not None]
 
     def iter_keys(self) -> Iterator[bytes]:
         """Iterate over the keys by position; none may be added or removed meanwhile."""
-        return map(self.cache.key_at, range(self.size()))
+        return (key for key in map(self.cache.key_at, range(self.size())) if key is not None)
 
     def iter_items(self) -> Iterator[tuple[bytes, Value, int | None]]:
         """Like `iter_keys`, with each key's value and deadline."""
@@ -164,6 +185,13 @@ class Database:
     def stored(self, key: bytes) -> CachedKey:
         """Return a key that is known to be stored."""
         cached = self.cache.find(key)
+        if cached is None:
+            raise KeyError(key)
+        return cached
+
+    def located(self, key: bytes) -> CachedKey:
+        """Like `stored`, without loading the value."""
+        cached = self.cache.head(key)
         if cached is None:
             raise KeyError(key)
         return cached

@@ -47,7 +47,13 @@ def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Ste
             if database.size():
                 add = digests.setdefault(db, _KeysDigest()).add
                 walks.append(
-                    KeyWalk(keyspace, db, expired_before_ms=expired_before_ms, inspect=add)
+                    KeyWalk(
+                        keyspace,
+                        db,
+                        expired_before_ms=expired_before_ms,
+                        inspect=add,
+                        needs_values=True,
+                    )
                 )
     return _digesting(walks, digests)
 

@@ -11,6 +11,7 @@ from respkv.keyspace.event_classes import EVICTED
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, memory_of
 from respkv.storage.prefetch import Probe
+from respkv.storage.records import size_at
 
 SAMPLED_MAX: Final = 5_000  # keys sampled per round, which takes a few milliseconds
 SAMPLES_PER_BUCKET: Final = 16  # keys sampled per expiry bucket when few keys have a deadline
@@ -57,8 +58,9 @@ def sample_victims(
 def probe_victims(keyspace: Keyspace, sampled: list[Sampled], wanted_bytes: int) -> Probe:
     """Probe the candidates that may be needed, and remove the others from `sampled`."""
     probe = Probe()
-    for count, (db, position, _) in enumerate(sampled, 1):
-        wanted_bytes -= KEY_BYTES + keyspace.databases[db].probe_position(position, probe)
+    for count, (db, position, address) in enumerate(sampled, 1):
+        keyspace.databases[db].probe_position(position, probe)
+        wanted_bytes -= KEY_BYTES + size_at(address)
         if wanted_bytes <= 0:
             del sampled[count:]
     return probe
@@ -80,8 +82,8 @@ def choose_victims(
             continue
         if tables[db].address(position) != address:
             continue
-        cached = keyspace.databases[db].cache.find_at(position)
-        if volatile and cached.deadline_ms < 0:
+        cached = keyspace.databases[db].cache.head_at(position)
+        if (volatile and cached.deadline_ms < 0) or not cached.has_name():
             continue
         chosen.append((db, cached.key))
         wanted_bytes -= memory_of(cached.key, cached.value)

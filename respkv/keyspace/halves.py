@@ -82,7 +82,7 @@ class Halves:
         position = end
         while position and end - position < keys_max and bytes_max > 0:
             position -= 1
-            self.source.probe_position(position, probe)
+            self.source.probe_position(position, probe, True)
             cached = cache.by_position.get(position)
             bytes_max -= (
                 int(size_at(cache.table.address(position))) if cached is None else cached.size

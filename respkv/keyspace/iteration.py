@@ -25,7 +25,7 @@ def sample_key(keyspace: Keyspace) -> bytes | None:
         position = rng.below(database.size())
         if not _is_passed_over(keyspace, position):
             key = database.key_at(position)
-            if keyspace.contains(key):
+            if key is not None and keyspace.holds(key):
                 return key
     return None
 
@@ -34,11 +34,12 @@ def _first_key(keyspace: Keyspace) -> bytes | None:
     """Look up keys in their order, and return the first that has not expired."""
     database, keys = keyspace.database, []
     for position in range(database.size()):
-        if not _is_passed_over(keyspace, position):
-            keys.append(database.key_at(position))
-            if not database.has_expired(keys[-1], keyspace.now_ms):
+        key = None if _is_passed_over(keyspace, position) else database.key_at(position)
+        if key is not None:
+            keys.append(key)
+            if not database.has_expired(key, keyspace.now_ms):
                 break
-    return next((key for key in keys if keyspace.contains(key)), None)
+    return next((key for key in keys if keyspace.holds(key)), None)
 
 
 def _is_passed_over(keyspace: Keyspace, position: int) -> bool:
@@ -79,13 +80,14 @@ def _existing(keyspace: Keyspace, positions: range) -> list[bytes]:
     database, latest_ms = keyspace.database, max(keyspace.now_ms, keyspace.context.leader_ms)
     keys = [database.key_at(position) for position in positions]
     if not database.may_have_expired(latest_ms):
-        return keys
+        return [key for key in keys if key is not None]
     is_due = [0 <= database.deadlines.at(position) < latest_ms for position in positions]
     return [
         key
         for at, key in enumerate(keys)
         # A lookup of any other key would only load it.
-        if (not is_due[at] and database.get_cached(key) is None) or keyspace.contains(key)
+        if key is not None
+        and ((not is_due[at] and database.get_cached(key) is None) or keyspace.holds(key))
     ]
 
 

@@ -9,6 +9,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.hash import has_only_expired_fields
 from respkv.keyspace.types.values import Value
 from respkv.steps import Prefetch, Steps
+from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
 
 STEP_KEYS: Final = 500
@@ -37,7 +38,9 @@ class KeyWalk:
         *,
         expired_before_ms: int = 0,
         inspect: Inspect | None = None,
+        needs_values: bool = False,
     ) -> None:
+        """Without `needs_values`, `inspect` may get `Unloaded` ones, and no lost key."""
         database = self._database = keyspace.databases[db]
         self._store = keyspace.backing.store
         self._start = start
@@ -45,25 +48,32 @@ class KeyWalk:
         self._expired_before_ms = expired_before_ms
         self._checks_expiry = database.may_have_expired(expired_before_ms)
         self._inspect = inspect
+        self._needs_values = needs_values
+        self._loss: RecordLost | None = None  # that a removal has met; the next step raises it
         self._found: list[bytes] = []  # not yet reported
         self._skipped: set[int] = set()  # positions ahead, to which a new or visited key has moved
         database.walks.append(weakref.ref(self, database.walks.remove))
 
     def has_more(self) -> bool:
         """Return whether `step` must be called again."""
-        return self._end > self._start or bool(self._found)
+        return self._end > self._start or bool(self._found) or self._loss is not None
 
     def step(self) -> Steps[list[bytes]]:
         """Return the next few keys, perhaps none.
 
         Raises:
             TryAgain: the keyspace has been replaced or deleted.
+            RecordLost: a needed value is lost.
         """
         yield 0
         self._check_open()
         probe = Probe()
         stop = self._database.probe_range(
-            max(self._start, self._end - STEP_KEYS), self._end, STEP_BYTES, probe
+            max(self._start, self._end - STEP_KEYS),
+            self._end,
+            STEP_BYTES,
+            probe,
+            self._needs_values,
         )
         if probe.cold:
             yield Prefetch(probe)
@@ -78,10 +88,13 @@ class KeyWalk:
         return found
 
     def before_removal(self, position: int) -> None:
-        """Handle the removal of a cached key, whose position the last key will take."""
+        """Handle the removal of a key, whose position the last key will take."""
         last = self._database.size() - 1
         if self._start <= position < self._end:
-            self._visit(position)
+            try:
+                self._visit(position)
+            except RecordLost as loss:
+                self._loss = loss
             if last >= self._end or last in self._skipped:
                 self._skipped.add(position)
         self._skipped.discard(last)
@@ -97,6 +110,8 @@ class KeyWalk:
             weakref.finalize(self, self._store.file_set.release, names)
 
     def _check_open(self) -> None:
+        if self._loss is not None:
+            raise self._loss
         has_files = self._database.cache.table.kept_files is not None
         if self._store is not None and self._store.is_closed and not has_files:
             raise TryAgain
@@ -112,8 +127,14 @@ class KeyWalk:
         if self._inspect is None:
             key = database.key_at(position)
         else:
-            key, value = database.item_at(position)
-            if not self._inspect(key, value, deadline_ms >= 0):
+            if self._needs_values:
+                key, value = database.item_at(position)
+            else:
+                head = database.cache.head_at(position)
+                key, value = None if head.loss() else head.key, head.value
+            if key is None or not self._inspect(key, value, deadline_ms >= 0):
                 return
-        if not (self._checks_expiry and has_only_expired_fields(database.get_cached(key), now_ms)):
+        if key is not None and not (
+            self._checks_expiry and has_only_expired_fields(database.get_cached(key), now_ms)
+        ):
             self._found.append(key)

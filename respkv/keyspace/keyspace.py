@@ -18,7 +18,6 @@ from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import (
     BYPASSING,
-    BYPASSING_BYTES_MAX,
     Cache,
     CacheBudget,
     CachedKey,
@@ -29,7 +28,7 @@ from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.context import CommandContext
-from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys
+from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys, counter_of
 from respkv.keyspace.database import Database
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
@@ -48,13 +47,16 @@ from respkv.keyspace.types.memory_estimate import (
     DEADLINE_BYTES,
     KEYSPACE_BYTES,
 )
-from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.values import Container, Unloaded, Value, copy_value
 from respkv.semantics import (
     FLUSH_PER_KEY_SEMANTICS,
     PROMPT_EXPIRY_SEMANTICS,
     SEMANTICS,
     WATCH_EXPIRY_SEMANTICS,
 )
+from respkv.storage.compaction import compact_burst
+from respkv.storage.damage import DERIVED
+from respkv.storage.records import Records
 from respkv.storage.table import Table
 
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
@@ -65,6 +67,7 @@ COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters w
 # fields, or -1. The deadline is needed because it passes without a change to the counter.
 Watched = tuple[int, bytes, int, int]
 KeySet = set[bytes]  # within the class, `set` is a method
+CounterSet = set[int]
 # Changed values that may accumulate before their memory is re-estimated. A list under constant
 # pushes is then estimated once per thousand pushes, not after each (300 ns of 720).
 UNCOUNTED_MAX: Final = 1_000
@@ -92,6 +95,8 @@ class Keyspace:
         # split in cluster mode, and the search indexes otherwise.
         self.touched: KeySet | None = None
         self.split_off: Keyspace | None = None  # the child of a split, until it is taken
+        # The modification counters that a replay could not reproduce, because a value is lost.
+        self.unknown_counters: CounterSet = set()
         # Equal on all replicas:
         self.split: SplitState = SplitState()
         self.databases: list[Database] = [Database(self.backing) for _ in range(databases)]
@@ -111,6 +116,8 @@ class Keyspace:
         self.has_feed: bool = False  # whether it is on
         # Cached references into the above; `_use` sets those of the selected database.
         self._budget: CacheBudget = self.backing.budget
+        store = self.backing.store
+        self._records: Records = Records(None) if store is None else store.records
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
         )
@@ -127,6 +134,7 @@ class Keyspace:
         self.context.term = term
         self.context.index = index
         self.context.may_block = True
+        self.context.is_replayed = False
         if self.blocked.by_id or self.blocked.answered:
             self.blocked.begin_entry(term)
         if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
@@ -135,9 +143,11 @@ class Keyspace:
         self.select(0)
 
     def trim_cache(self) -> None:
-        """Keep the cache within its limit during a long entry; call it between two commands."""
+        """Keep the cache and its files within their limits; call it between two commands."""
         if self._budget.used_bytes > self._budget.limit_bytes:
             self._budget.trim()
+        if self._records.has_new_file and self.backing.store is not None:
+            compact_burst(self.backing.store, self.tables())
 
     def select(self, db: int) -> None:
         """Select database `db` for the calls below."""
@@ -182,7 +192,9 @@ class Keyspace:
             LogTimeBehind: not applying, and the key or a field has expired only by the leader's
                 clock.
         """
-        cached = self._find(key, not self.context.applying)
+        cached = self._cached_key(key)
+        if cached is None:
+            cached = self._cache.load(key, self.now_ms, not self.context.applying)
         if cached is None or (
             (cached.deadline_ms >= 0 or isinstance(cached.value, Hash)) and self._is_gone(cached)
         ):
@@ -204,12 +216,12 @@ class Keyspace:
             )
         return value
 
-    def _find(self, key: bytes, may_bypass: bool) -> CachedKey | None:
+    def _cached_key(self, key: bytes) -> CachedKey | None:
         cached = self._cached.get(key)
         if cached is None:
             if not self.context.applying:
                 self._budget.trim()
-            return self._cache.load(key, self.now_ms if may_bypass else -1)
+            return None
         # `cached.key` is the argument object of the command that cached the key. If that is this
         # command, the value was just read from its record, which is neither a hit nor a second use.
         # The test says nothing for keys of one byte, as the interpreter shares those objects.
@@ -243,32 +255,54 @@ class Keyspace:
         """Replace the packed value at `key` by its unpacked form, and return that."""
         return packing.unpack(self.database, key, value)
 
-    def peek(self, key: bytes) -> Value | None:
-        """Like `lookup`, but without updating the key's LRU/LFU data."""
-        accesses, self.local.accesses = self.local.accesses, None
-        try:
-            return self.lookup(key)
-        finally:
-            self.local.accesses = accesses
+    def glance(self, key: bytes, is_access: bool = True) -> Value | None:
+        """Like `lookup`, for a handler that changes no value and needs at most its type and size.
+
+        The value may be `Unloaded`. Without `is_access`, the key's LRU/LFU data stays as it is.
+        """
+        cached = self._existing(key)
+        if cached is None:
+            return None
+        if cached.slot == BYPASSING:
+            loss = cached.loss()
+            if loss is not None and loss.damage.why == DERIVED:  # it may not even exist
+                raise loss
+        if is_access and self.local.accesses is not None:
+            self.local.accesses.touch(
+                self.database.accesses, cached.position, self.context.leader_ms
+            )
+        return cached.value
+
+    def peek(self, key: bytes, is_access: bool = False) -> Value | None:
+        """Like `glance`, with the whole value. One that is large does not enter the cache."""
+        value = self.glance(key, is_access)
+        return self.database.peek(key) if isinstance(value, Unloaded) else value
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
-        cached = self._find(key, not self.context.applying)
+        return self.glance(key, False) is not None
+
+    def holds(self, key: bytes) -> bool:
+        """Like `contains`, for deleting and listing: every lost key exists."""
+        return self._existing(key) is not None
+
+    def _existing(self, key: bytes) -> CachedKey | None:
+        cached = self._cached_key(key) or self._cache.load_head(key, True, True)
         if cached is None or self._is_gone(cached):
             if not self.context.applying:
                 self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
-            return False
+            return None
         if not self.context.applying:
             self.local.stats.hits += 1
-        return True
+        return cached
 
     def set(self, key: bytes, value: Value, keeps_deadline: bool = False) -> None:
         """Store `value`, replacing any other; remove the deadline unless `keeps_deadline`."""
         self._put(key, value, keeps_deadline, not keeps_deadline)
 
     def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> CachedKey:
-        cached = self._find(key, isinstance(value, bytes) and len(value) <= BYPASSING_BYTES_MAX)
+        cached = self._cached_key(key) or self._cache.load_head(key, True, False)
         if cached is None or (
             (cached.deadline_ms >= 0 or isinstance(cached.value, Hash))
             and self._expires_before_write(cached)
@@ -293,8 +327,9 @@ class Keyspace:
 
     def _replace(self, cached: CachedKey, value: Value) -> None:
         if cached.dirty_in != self._cache.epoch:
-            if cached.slot == BYPASSING and isinstance(value, bytes):
-                self._cache.write_through(cached, value)
+            if cached.slot == BYPASSING:
+                self._cache.overwrite(cached, value)
+                self.database.track(cached)
                 return
             self._cache.will_change(cached)
         old = cached.value
@@ -338,7 +373,7 @@ class Keyspace:
 
     def delete(self, key: bytes) -> bool:
         """Remove `key`; return False if it was absent, or has been removed as expired instead."""
-        cached = self._find(key, False)
+        cached = self._cached_key(key) or self._cache.head(key)
         if cached is None or self._expires_before_write(cached):
             return False
         self._release(self._unlink(cached))
@@ -353,22 +388,54 @@ class Keyspace:
             self.database.set_deadline(cached, deadline_ms)
         self.select(selected_db)
 
+    def copy(self, key: bytes, value: Value, db: int, new_key: bytes) -> None:
+        """Store a copy of the `value` at `key`, and its deadline, at `new_key` of `db`."""
+        is_cached = key in self._cached
+        self.store(db, new_key, copy_value(value), self.deadline(key))
+        if not is_cached:
+            self.databases[db].cache.unload(new_key)
+
+    def make_unknown(self, db: int, key: bytes) -> None:
+        """Make a key count as lost: the running command would have changed it in an unknown way."""
+        selected_db = self.db_index
+        self.select(db)
+        loss = self.database.loss_of(key)
+        if loss is None or loss.damage.why != DERIVED:
+            self.set(key, b"")
+            self._cache.make_unknown(key)
+        self.unknown_counters.add(self.counter_number(key))
+        self.select(selected_db)
+
+    def note_failed_write(self) -> None:
+        """Ask for a checkpoint: a replay could not tell that the running command had no effect."""
+        if self._records.volume is not None:
+            self._records.volume.loss_changes += 1
+
     def contains_in(self, db: int, key: bytes) -> bool:
         """Return whether `key` of any database exists; call it only while applying."""
         selected_db = self.db_index
         self.select(db)
-        found = self.contains(key)
-        self.select(selected_db)
-        return found
+        try:
+            return self.contains(key)
+        finally:
+            self.select(selected_db)
 
     def move(self, key: bytes, db: int, new_key: bytes) -> None:
         """Move an existing key and its deadline to `new_key` of `db`, replacing what is there."""
-        deadline_ms = self.database.deadline(key)
+        value, deadline_ms, is_cached = (
+            self.database.peek(key),
+            self.deadline(key),
+            key in self._cached,
+        )
+        assert value is not None
         if self.context.semantics >= PROMPT_EXPIRY_SEMANTICS:
             self.contains_in(db, new_key)  # removes it if it has expired
         if self.databases[db].contains(new_key):
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
-        self.store(db, new_key, self._unlink(self.database.stored(key)), deadline_ms)
+        self._unlink(self.database.located(key))
+        self.store(db, new_key, value, deadline_ms)
+        if not is_cached:  # a large collection would be pinned
+            self.databases[db].cache.unload(new_key)
 
     def _unlink(self, cached: CachedKey, has_expired: bool = False) -> Value:
         key, value = cached.key, cached.value
@@ -404,14 +471,14 @@ class Keyspace:
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
-        self.database.set_deadline(self.database.stored(key), deadline_ms)
+        self.database.set_deadline(self.database.located(key), deadline_ms)
         self._count_change(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
 
     def persist(self, key: bytes) -> bool:
         """Remove the deadline of `key`; return whether it had one."""
-        cached = self._cache.find(key)
+        cached = self._cache.head(key)
         if cached is None or cached.deadline_ms < 0:
             return False
         self.database.clear_deadline(cached)
@@ -453,9 +520,10 @@ class Keyspace:
         while (
             removed < keys_max and (position := self.database.deadlines.last_position(window)) >= 0
         ):
-            cached = self._cache.find_at(position)
+            cached = self._cache.head_at(position)
             self._release(self._unlink(cached, has_expired=True))
-            self.notify(EXPIRED, b"expired", cached.key)
+            if cached.has_name():
+                self.notify(EXPIRED, b"expired", cached.key)
             removed += 1
         self.local.stats.expired += removed
         return removed
@@ -673,14 +741,14 @@ class Keyspace:
     def idle_ms(self, key: bytes) -> int:
         """Return the idle time of `key`; the first call starts LRU tracking."""
         return self._tracker().idle_ms(
-            self.database.accesses, self.database.stored(key).position, self.context.leader_ms
+            self.database.accesses, self.database.located(key).position, self.context.leader_ms
         )
 
     def set_idle(self, key: bytes, idle_ms: int) -> None:
         """Set the idle time of `key`, and start LRU tracking for all keys."""
         self._tracker().set_idle(
             self.database.accesses,
-            self.database.stored(key).position,
+            self.database.located(key).position,
             idle_ms,
             self.context.leader_ms,
         )
@@ -690,7 +758,7 @@ class Keyspace:
         if self.local.accesses is not None:
             self.local.accesses.set_frequency(
                 self.database.accesses,
-                self.database.stored(key).position,
+                self.database.located(key).position,
                 counter,
                 self.context.leader_ms,
             )
@@ -705,7 +773,7 @@ class Keyspace:
         if self.local.accesses is None or not self.local.accesses.counts:
             return -1
         return self.local.accesses.frequency(
-            self.database.accesses, self.database.stored(key).position, self.context.leader_ms
+            self.database.accesses, self.database.located(key).position, self.context.leader_ms
         )
 
     # --- the change feed ---------------------------------------------------------------------
@@ -753,7 +821,7 @@ class Keyspace:
 
     def counter(self, db: int, key: bytes) -> int:
         """Return a number that differs after any change of `key` of `db`."""
-        return self.counters[crc32(key, crc32(b"%d" % db)) & COUNTER_MASK]
+        return self.counters[counter_of(db, key)]
 
     def watched(self, db: int, key: bytes) -> Watched:
         """Return the WATCH state of a key, for a later `has_changed`."""
@@ -771,7 +839,7 @@ class Keyspace:
         db, key, counter, deadline_ms = watched
         if db != self.db_index:
             self.select(db)
-        self.peek(key)  # under semantics 3 this may count the change of an expired key
+        self.holds(key)  # under semantics 3 this may count the change of an expired key
         return 0 <= deadline_ms < self.now_ms or self.counter(db, key) != counter
 
     def load_counters(self, counters: list[int]) -> None:
@@ -800,6 +868,8 @@ class Keyspace:
             return
         for db in dbs:
             keys = self.databases[db].copy_keys()
+            if len(keys) < self.databases[db].size():  # a name is lost
+                self.unknown_counters.update(range(COUNTERS))
             if self.context.semantics >= WATCH_EXPIRY_SEMANTICS:
                 keys = self.databases[db].unexpired(keys, self.now_ms)
             count_keys(self.counters, keys, dbs)

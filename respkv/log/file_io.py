@@ -10,19 +10,58 @@ import errno
 import io
 import mmap
 import os
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
 from respkv.log.files import NOTHING_STAGED
 from respkv.system import system
 
 BLOCK: Final = 4096  # bytes; the alignment that disks and file systems require for direct I/O
 STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
+REUSED_BYTES_MAX: Final = 600  # reads up to this size keep a buffer each: 500 KB in all
 READ_BYTES: Final = 1 << 20  # per read call; the buffer needs this much in addition to the result
 # Errors that mean O_DIRECT is unsupported
 NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)
 # The kernel would write everything at once, much later, and the WAL's syncs would wait behind that.
 WRITEBACK_BYTES: Final = 1 << 20
+_NO_NOWAIT: Final = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EPERM)
 _write_at: Final = system.write_at  # compiled code would look it up each time
+_preadv: Final[Any] = getattr(os, "preadv", None)
+
+
+class _Buffer:
+    """The argument of `preadv`, and the cheapest way to its bytes."""
+
+    def __init__(self, size: int) -> None:
+        view = memoryview(bytearray(size))
+        self.vector: object = (view,)
+        self.copy: Callable[[], bytes] = view.tobytes
+
+
+class CachedReader:
+    """Reads from the page cache, on one thread. Every miss of respkv's cache comes here."""
+
+    def __init__(self) -> None:
+        self._flag: int = system.nowait_flag
+        self._buffers: list[_Buffer | None] = [None] * (REUSED_BYTES_MAX + 1)  # by size
+
+    def read(self, file: Any, offset: int, size: int) -> bytes | None:
+        """Like `File.read_at`, but return None rather than wait for the device."""
+        fd: int = file.fd
+        if self._flag:
+            buffer = self._buffers[size] if size <= REUSED_BYTES_MAX else None
+            if buffer is None:
+                buffer = _Buffer(size)
+                if size <= REUSED_BYTES_MAX:
+                    self._buffers[size] = buffer
+            try:
+                count: int = _preadv(fd, buffer.vector, offset, self._flag)
+                return buffer.copy() if count == size else None
+            except OSError as error:
+                if error.errno not in _NO_NOWAIT:
+                    return None
+                self._flag = 0  # a server has one directory
+        return system.read_cached(fd, size, offset)
 
 
 class RealFile:

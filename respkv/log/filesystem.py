@@ -6,7 +6,7 @@ import os
 import time
 from typing import Final
 
-from respkv.log.file_io import NO_DIRECT_WRITES, DirectFile, RealFile, read_past_cache
+from respkv.log.file_io import NO_DIRECT_WRITES, CachedReader, DirectFile, RealFile, read_past_cache
 from respkv.log.files import DirectoryLocked, File
 from respkv.system import system
 
@@ -21,6 +21,7 @@ class RealFileSystem:
     """The operating system's file system."""
 
     def __init__(self) -> None:
+        self.read_cached = CachedReader().read
         self._locks: dict[str, int] = {}
 
     def make_directory(self, directory: str) -> None:
@@ -97,10 +98,6 @@ class RealFileSystem:
                 return file.read_at(0, size)
         finally:
             file.close()
-
-    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
-        """Like `File.read_at`, but return None rather than wait for the device."""
-        return system.read_cached(file.fd, size, offset)
 
     def advise_random(self, file: File) -> None:
         """Turn readahead and access times off for an open file."""

@@ -1,13 +1,19 @@
 """Paces the background check of the data files, and raises the alarm for damaged ones."""
 
+import logging
 from typing import Final
 
 from respkv.node.node import Node
 from respkv.replica.snapshots.damage_recovery import salvage_advice
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.replica.snapshots.scrubber import Loss
 from respkv.storage.compaction import STEP_COST
+from respkv.storage.damage import shown_key
+
+logger = logging.getLogger("respkv")
 
 ALARM: Final = "data_damaged"
+LOGGED_KEYS_MAX: Final = 1_000
 FIRST_PASS_TICKS: Final = 20
 REST_TICKS: Final = 100  # the least between two passes
 # A step takes about a millisecond. So the first pass takes 1 % of a core, and later ones 0.1 %.
@@ -28,6 +34,8 @@ class DamageWatch:
         self._node = node
         self._waiting: list[SnapshotManager] = []  # in this pass; the last one has started
         self._rest_ticks = FIRST_PASS_TICKS
+        self._last_losses: list[Loss] = []
+        self._logged: set[tuple[str, int]] = set()  # the files and offsets of lost values
         node.runtime.storage.scrub_credit = CREDIT_MAX
 
     def tick(self) -> None:
@@ -61,4 +69,33 @@ class DamageWatch:
                 advice = _FROM_PEERS if manager.recovery.has_peers else alone
                 node.alarms.set(ALARM, f"{damage.description}. {advice}")
                 return
+            if manager.scrubber.losses:
+                node.alarms.set(ALARM, _describe(manager.scrubber.losses))
+                self._log_losses(manager.scrubber.losses)
+                return
         node.alarms.clear(ALARM)
+        self._logged.clear()
+
+    def _log_losses(self, losses: list[Loss]) -> None:
+        if losses is not self._last_losses:
+            self._last_losses = losses
+            for loss in losses:
+                place = loss[1].file, loss[1].offset
+                if place not in self._logged and len(self._logged) < LOGGED_KEYS_MAX:
+                    self._logged.add(place)
+                    logger.error("%s; the value of %s is lost", loss[1].description, _name_of(loss))
+
+
+def _name_of(loss: Loss) -> str:
+    db, _, key = loss
+    name = "a key whose name is unreadable" if key is None else f"key {shown_key(key)}"
+    return f"{name} in database {db}" if db else name
+
+
+def _describe(losses: list[Loss]) -> str:
+    others = f", and of {len(losses) - 1:,} more, which the log names" if len(losses) > 1 else ""
+    return (
+        f"{losses[0][1].description}. The value of {_name_of(losses[0])} is lost{others}. Check this "
+        "disk, and overwrite or delete such keys; until then backups fail. See "
+        "docs/troubleshooting.md#damaged-data"
+    )

@@ -10,10 +10,15 @@ from typing import Final
 
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.node import Node
+from respkv.replica.node_storage import AMPLE
 
 logger = logging.getLogger("respkv")
 
 LOW_RESERVES: Final = 3  # with less free space than this many, compaction works harder
+AMPLE_BYTES: Final = 4 << 30  # with more room than this, admission does not count what writes need
+# Writes may take this fraction of a record file from the reserve, so that small ones are never
+# refused before the disk counts as full.
+BORROWED_SHARE: Final = 2
 FREEING_SHARE: Final = 8  # DEL and FLUSHALL need this fraction of a WAL segment
 
 DISK_FULL_ERROR: Final = (
@@ -34,6 +39,7 @@ class DiskSpace:
         self._allows_spare = True  # whether the WAL may preallocate another segment
         self._node = node
         self._segment_bytes = segment_bytes
+        self._carried_bytes = 0  # claimed before the last measurement, and counted again
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._released_for_bytes = 0  # dead bytes for which a spare segment was last deleted
 
@@ -52,18 +58,32 @@ class DiskSpace:
         )
         if free < LOW_RESERVES * reserve + self._segment_bytes:
             reserve = self._reserve()
+        self._set_room(max(free - reserve, 0))
         is_stalled = any([replica.store.records.is_stalled for replica in replicas])
         storage.is_full = free < reserve or is_stalled
         storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
-        self._allows_spare = (
-            free >= reserve + self._segment_bytes
-            or wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
+        # Without a spare segment not even DEL could be logged, so that has the first claim.
+        needs_spare = wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
+        self._allows_spare = needs_spare or free >= reserve + self._segment_bytes
+        volume.promised_bytes = (
+            self._segment_bytes if needs_spare and free >= self._segment_bytes else 0
         )
         if not storage.is_full:
             self._released_for_bytes = 0
         elif free < self._segment_bytes // 2:
             self._release_spare()
         self.update_refusal()
+
+    def _set_room(self, room_bytes: int) -> None:
+        storage = self._node.runtime.storage
+        if room_bytes > AMPLE_BYTES:
+            room_bytes = AMPLE
+        else:
+            room_bytes += storage.volume.file_bytes_min // BORROWED_SHARE
+        recent, self._carried_bytes = storage.claimed_bytes - self._carried_bytes, 0
+        if any([replica.pending_bytes for replica in self._node.replicas()]):
+            self._carried_bytes = recent  # those writes may not have been applied yet
+        storage.set_room(room_bytes, self._carried_bytes)
 
     def replenish_spares(self) -> None:
         """Preallocate a segment on a thread, or refuse writes while the disk has no space for one."""

@@ -375,8 +375,11 @@ class Process:
                 done = self.node.replica.applied_index - first
                 self.node.progress.applied(done, self.node.recovered_index - first)
                 self.node.progress.show()
+            while self._free_some():  # what the replay has deleted
+                pass
             await asyncio.sleep(LOADING_SLICE_SECONDS)
         await self._log_database_count()
+        self._disk_space.tick()  # the first write may need all of the disk
         self._ready()
 
     async def _log_database_count(self) -> None:
@@ -509,7 +512,7 @@ class Process:
             is_long = self._wal.bytes_held() > self._config["log-bytes-max"] // 2
             self._runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
             self.node.checkpoints.tick()
-            self._runtime.storage.trim_cache(self._config["cache-memory"])
+            self._runtime.storage.tick(self._config["cache-memory"])
             self.node.cache_advice_bytes = self._cache_watch.tick(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.
             if (ticks % 10 == 0 or not self._wal.full) and not self._stopping.is_set():

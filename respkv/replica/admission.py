@@ -1,9 +1,11 @@
 """Admission control: which commands are refused before they are logged, and backpressure limits."""
 
+from functools import partial
 from typing import Final
 
-from respkv.commands.cost import estimate_cost, renamed_key
-from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command, lookup
+from respkv.commands.common.value_keys import value_keys
+from respkv.commands.cost import estimate_cost, padded_length, renamed_key
+from respkv.commands.table import DENYOOM, EXPANDS, FREES, WRITE, Argv, Command, lookup
 from respkv.errors import CommandError, Discarded
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
@@ -13,6 +15,8 @@ from respkv.scripts.shebang import Program
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.request import RequestParser
 
+Call = tuple[int, Command, Argv]  # with the number of its database
+
 PENDING_BYTES_MAX: Final = 64 << 20  # queued and not yet applied; beyond it, backpressure
 # The WAL stores a batch's size in 32 bits, and all pending writes may end up in one WAL batch.
 BATCH_BYTES_MAX: Final = 3 << 30
@@ -20,7 +24,11 @@ BATCH_BYTES_MAX: Final = 3 << 30
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 TOO_LARGE: Final = b"ERR command exceeds the replication limit of 64 MiB"
 TOO_LARGE_TO_LOG: Final = b"ERR command exceeds the WAL limit of 3 GiB"
-_ABORTING: Final = (b"BUSY ", b"MISCONF ", b"NOREPLICAS ", b"OOM ")
+NO_ROOM: Final = (
+    b"MISCONF No disk space is left for this write. It needs about %d KiB, because changed values are "
+    b"written whole, and %d KiB can be spared. Free some disk space, delete keys, or write fewer at once."
+)
+_ABORTING: Final = (b"BUSY ", b"DAMAGED ", b"MISCONF ", b"NOREPLICAS ", b"OOM ")
 _BUSY: Final = b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE."
 
 
@@ -109,6 +117,14 @@ RECORDED_WRITE_BYTES: Final = 4_096  # larger writes are recorded: later command
 UNPACKED_FACTOR: Final = 8  # small members take this multiple of their RESP size as objects
 
 
+def _held_bytes(keyspace: Keyspace, db: int, key: bytes) -> int:
+    try:
+        value = keyspace.databases[db].glance(key)
+    except RecordDamaged:
+        return 0  # the command will run on a repaired state
+    return 0 if value is None else unpacked_memory_of(key, value)
+
+
 class CostEstimator:
     """Estimates result sizes, including what commands in flight will add to the keys read."""
 
@@ -127,12 +143,7 @@ class CostEstimator:
         return estimate_cost(command, argv, lambda key: self._size_of(keyspace, db, key))
 
     def _size_of(self, keyspace: Keyspace, db: int, key: bytes) -> int:
-        try:
-            value = keyspace.databases[db].get(key)
-        except RecordDamaged:
-            value = None  # the command will run on a repaired state
-        held = 0 if value is None else unpacked_memory_of(key, value)
-        return held + self._result_bytes.get((db, key), 0)
+        return _held_bytes(keyspace, db, key) + self._result_bytes.get((db, key), 0)
 
     def record(self, serial: int, done_serial: int, db: int, key: bytes, cost: int) -> None:
         """Record the size of a command's result, until no recorded batch is pending."""
@@ -140,3 +151,24 @@ class CostEstimator:
             self._result_bytes.clear()
         self._last_serial = serial
         self._result_bytes[db, key] = self._result_bytes.get((db, key), 0) + cost
+
+
+def disk_bytes(keyspace: Keyspace, calls: list[Call]) -> int:
+    """Estimate what these writes add to the disk.
+
+    Each value that they look up gets a new record, however little of it changes.
+    """
+    padded: dict[tuple[int, bytes], int] = {}  # by each key whose value is used
+    total = 0
+    for db, command, argv in calls:
+        if command.flags & FREES:
+            continue
+        total += sum([len(word) for word in argv])
+        for key in value_keys(command, argv):
+            padded[db, key] = max(padded.get((db, key), 0), padded_length(command, argv))
+        if command.flags & EXPANDS and renamed_key(command, argv) is None:
+            total += estimate_cost(command, argv, partial(_held_bytes, keyspace, db))[0]
+    for (db, key), length in padded.items():
+        total += keyspace.databases[db].disk_bytes(key)
+        total += max(length - _held_bytes(keyspace, db, key), 0) if length else 0
+    return total

@@ -255,4 +255,4 @@ def _shares(replicas: list[Replica], excess: int) -> list[tuple[Replica, int]]:
 
 
 def _bytes_of(keyspace: Keyspace, keys: list[tuple[int, bytes]]) -> int:
-    return sum([memory_of(key, keyspace.databases[db].value_of(key)) for db, key in keys])
+    return sum([memory_of(key, keyspace.databases[db].located(key).value) for db, key in keys])

@@ -10,6 +10,7 @@ from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFI
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 
+AMPLE: Final = -1  # in place of the room: no write can exceed it
 SHRUNK_BYTES_MAX: Final = 2 << 20  # evicting this much takes about 10 ms
 
 
@@ -26,6 +27,11 @@ class NodeStorage:
         self.waits_for_lagging = False
         self.is_low = False  # on disk space
         self.is_full = False  # only the reserve is left; see `node/disk_space.py`
+        self.room_bytes = AMPLE  # that writes may add to the disk until it is next measured
+        self.claimed_bytes = 0  # of that room
+        self.measurements = 0
+        self.checks_keys = False  # the room is not ample, or a value may be lost
+        self.may_have_lost_keys = False
         self.compactions_running = 0
         self.scrub_credit = 0  # the cost of the steps that scrubbers may still take
         self.scrub_passes = 0
@@ -34,6 +40,19 @@ class NodeStorage:
         self.has_new_format = False  # see `SavedStates.raising_format`
         self.is_raising_format = False
         self._reserved: dict[int, FileSet] = {}
+
+    def set_room(self, room_bytes: int, claimed_bytes: int) -> None:
+        """Record a measurement of the disk, which does not include `claimed_bytes` yet."""
+        self.room_bytes, self.claimed_bytes = room_bytes, claimed_bytes
+        self.measurements += 1
+        self.checks_keys = room_bytes != AMPLE or self.may_have_lost_keys
+
+    def claim(self, size: int) -> bool:
+        """Take some of the room, if there is enough."""
+        if size and self.claimed_bytes + size > self.room_bytes:
+            return False
+        self.claimed_bytes += size
+        return True
 
     def new_backing(self, partition: int) -> Backing:
         """Return the backing for the first keyspace of a replica."""
@@ -60,3 +79,9 @@ class NodeStorage:
             max(limit_bytes, min(least, self.budget.limit_bytes)), UNLIMITED - 1
         )
         self.budget.trim()
+
+    def tick(self, cache_bytes: int) -> None:
+        """Keep the cache and the probes within their bounds; call it between turns."""
+        self.volume.forget_fetched()
+        self.prefetcher.tick()
+        self.trim_cache(cache_bytes)

@@ -1,11 +1,13 @@
 """Probes the records that commands will read, so that no handler waits for the device."""
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.table import MOVABLE_KEYS, PUBSUB, Command, keys_of, lookup
+from respkv.commands.common.value_keys import reads_values
+from respkv.commands.table import MOVABLE_KEYS, PUBSUB, Command, lookup
 from respkv.entry import Entry
 from respkv.errors import CommandError
 from respkv.keyspace.database import Database
@@ -52,16 +54,16 @@ class CommandProbe(Probe):
             self.db = db
             if isinstance(handler, Transaction):
                 for watched in handler.watches:
-                    self.add_key(watched[0], watched[1])
+                    self.add_key(watched[0], watched[1], False)
                 for _, argv, _ in handler.commands:
                     self._add_run([argv])
             elif argvs[0]:
                 self._add_run(argvs)
 
-    def add_key(self, db: int, key: bytes) -> None:
+    def add_key(self, db: int, key: bytes, needs_value: bool) -> None:
         """Probe one key."""
         if 0 <= db < len(self._databases):
-            self._databases[db].probe_key(key, self)
+            self._databases[db].probe_key(key, self, needs_value)
 
     def add_sweep(self, keys_max: int, now_ms: int) -> None:
         """Probe the keys that a sweep at this time removes."""
@@ -76,7 +78,7 @@ class CommandProbe(Probe):
         first, last, _ = command.keys
         if first == last == 1 and not command.flags & MOVABLE_KEYS and command.name != b"MOVE":
             for argv in argvs:
-                self.add_key(self.db, argv[1])
+                self.add_key(self.db, argv[1], reads_values(command, argv))
         else:
             for argv in argvs:
                 self._add_call(command, argv)
@@ -88,13 +90,12 @@ class CommandProbe(Probe):
             if called is not None and called.accepts(len(argv)):
                 self._add_call(called, argv)
         elif command.specs:
-            for key in _declared_keys(command, argv):
-                self.add_key(self.db, key)
+            self._add_declared(command, argv)
             if name == b"MOVE":
-                self.add_key(self._db_named(argv[2]), argv[1])
+                self.add_key(self._db_named(argv[2]), argv[1], False)
             elif name == b"COPY":
                 for word in argv[4:]:  # only the option DB has a number
-                    self.add_key(self._db_named(word), argv[2])
+                    self.add_key(self._db_named(word), argv[2], False)
         elif name == b"SELECT":
             self.db = self._db_named(argv[1])
         elif name == b"RESET":
@@ -102,6 +103,15 @@ class CommandProbe(Probe):
         elif name in _FLUSHES and not self._has_flush:
             self._has_flush = True
             self._add_flush(name, argv)
+
+    def _add_declared(self, command: Command, argv: Argv) -> None:
+        reads = reads_values(command, argv)
+        # It may be a wrapper of an invalid call, or of many wrappers.
+        with suppress(CommandError, RecursionError):
+            for spec in command.specs:
+                needs_value = reads and spec.reads_value()
+                for at in spec.find(argv):
+                    self.add_key(self.db, argv[at], needs_value)
 
     def _add_flush(self, name: bytes, argv: Argv) -> None:
         """Probe all keys of small databases: each of them changes its counter for WATCH."""
@@ -120,18 +130,11 @@ class CommandProbe(Probe):
         elif argv[0] == b"RESPKV.WATCHED":
             keys = argv[2:3]
         for key in keys:
-            self.add_key(self._db_named(argv[1]), key)
+            self.add_key(self._db_named(argv[1]), key, False)
 
     def _db_named(self, word: bytes) -> int:
         db = int64_or_none(word)
         return db if db is not None and 0 <= db < len(self._databases) else self.db
-
-
-def _declared_keys(command: Command, argv: Argv) -> list[bytes]:
-    try:
-        return keys_of(command, argv)
-    except (CommandError, RecursionError):  # a wrapper of an invalid call, or of many wrappers
-        return []
 
 
 class PrefetchWait:

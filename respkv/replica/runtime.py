@@ -47,6 +47,10 @@ class Runtime(Clock):
         """Like `monotonic_ms`, in microseconds."""
         raise NotImplementedError
 
+    def call_soon(self, call: Callable[[], object]) -> None:
+        """Schedule a call for the next turn."""
+        raise NotImplementedError
+
     def call_later(self, seconds: float, call: Callable[[], object]) -> object:
         """Schedule a call; timers have a resolution of a millisecond."""
         raise NotImplementedError
@@ -74,8 +78,8 @@ class Runtime(Clock):
         raise NotImplementedError
 
     def prefetch(self, probe: Probe, then: Callable[[], None]) -> None:
-        """Have threads read the cold records of a probe, and call `then` afterwards."""
-        self.storage.prefetcher.read(probe, self.run_blocking, then)
+        """Call `then` once the cold records of a probe have been read."""
+        self.storage.prefetcher.read(probe, self, then)
 
     def replies_ready(self, client: Client) -> None:
         """Send `client.replies` before the turn ends."""

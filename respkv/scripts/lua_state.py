@@ -14,6 +14,7 @@ from itertools import islice
 from typing import Any, Final
 
 from respkv import REDIS_VERSION
+from respkv.commands.common.lost_values import lost_error
 from respkv.errors import CommandError, ScriptTooSlow
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
@@ -23,6 +24,7 @@ from respkv.scripts.native_json import NativeDecoder
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
 from respkv.scripts.tail_calls import without_tail_calls
+from respkv.storage.damage import RecordLost
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, SteppedReply, format_double, frozen
 
@@ -303,6 +305,9 @@ class LuaState:
         except CommandError as error:
             self._caller.count_error(argv)
             return False, b"error", error.text
+        except RecordLost as loss:
+            self._caller.count_error(argv)
+            return False, b"error", lost_error(loss).text
         except BaseException as error:
             self.failure = error
             return False, b"ended"

@@ -10,6 +10,7 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.import_guard import write_refusal
+from respkv.commands.common.lost_values import refusal_for_loss
 from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
@@ -39,6 +40,7 @@ from respkv.errors import (
 )
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import permissions_in
+from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply
 from respkv.wire.streamed_reply import LONG_ITEMS, is_long
 
@@ -235,12 +237,19 @@ class Caller:
             raise CommandError(READ_ONLY)
         if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
             raise refused
+        if keyspace.database.has_lost_keys() and (
+            refused := refusal_for_loss(keyspace.database, command, argv, set())
+        ):
+            raise refused
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
         keyspace.trim_cache()
         keyspace.context.applying = True
         try:
             return command.handler(keyspace, argv)
+        except RecordLost:
+            keyspace.note_failed_write()
+            raise
         finally:
             keyspace.context.applying = False
             keyspace.context.position += 1

@@ -183,8 +183,10 @@ def _delete_documents(keyspace: Keyspace, schema: Schema, start: int, end: int) 
     database = keyspace.databases[0]
     keys = [
         key
-        for position, key in enumerate(database.copy_keys(start, end), start)
-        if key.startswith(schema.prefixes) and has_type(schema, database.item_at(position)[1])
+        for key in database.copy_keys(start, end)
+        if key.startswith(schema.prefixes)
+        and database.loss_of(key) is None
+        and has_type(schema, database.glance(key))
     ]
     if keys:
         run_logged(keyspace, [b"DEL", *reversed(keys)])

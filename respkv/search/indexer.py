@@ -11,6 +11,7 @@ from respkv.search.deadlines import DocumentDeadlines
 from respkv.search.documents import has_type, indexed_source
 from respkv.search.schema import Schema, parse_schema
 from respkv.steps import Prefetch, Steps
+from respkv.storage.damage import RecordLost
 
 if TYPE_CHECKING:
     from respkv.search.index.index import Index
@@ -226,6 +227,9 @@ class Indexer:
                     deadline_ms = database.next_expiry_ms(key, now_ms)
                 else:
                     local.index.remove(key)
+        except RecordLost:
+            for local in covering:
+                local.index.remove(key)
         except Exception:  # a damaged record, or a bug: neither may lead to a partial result
             _fail(covering)
         # The other indexes may need an earlier deadline, so a build must not replace it.

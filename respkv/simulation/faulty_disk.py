@@ -35,7 +35,9 @@ class FaultyFile:
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes."""
-        return bytes(self._inode.content[offset : offset + size])
+        data = bytes(self._inode.content[offset : offset + size])
+        self._disk.read_bytes += len(data)
+        return data
 
     def write_at(self, offset: int, data: bytes) -> None:
         """Write; durable only after `datasync`."""
@@ -107,6 +109,7 @@ class FaultyDisk:
         self.capacity = capacity
         self.used = 0
         self.operations = 0
+        self.read_bytes = 0
         self.syncs = 0  # of files and directories
         self.fail_next = 0  # errno that the next operation raises
         self.fail_at = -1  # number of the operation that fails; -1: none

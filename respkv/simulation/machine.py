@@ -311,7 +311,7 @@ class Machine(Host):
         self._disk_space.tick()
         self.world.count("disks full", bool(self.node.write_refusal))
         self.node.checkpoints.tick()
-        self.storage.trim_cache(self.cache_bytes)
+        self.storage.tick(self.cache_bytes)
         self._disk_space.replenish_spares()
         self.node.search.tick()
         self.node.close_answered()

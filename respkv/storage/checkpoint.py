@@ -1,7 +1,6 @@
 """Writes the state that a store had at one instant, while the store continues to change."""
 
 import errno
-import os
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from functools import partial
@@ -49,6 +48,8 @@ class Checkpoint:
         self._deltas = {words: words.freeze(self._is_image) for words in arrays}
         for table in self._tables.values():
             table.delta, table.saved_bytes = self._deltas[table.rows], table.live_bytes
+        for file in store.records.files.values():
+            file.is_being_saved = True
         self._attachments: dict[str, int] = {}
         self._unwritten: list[tuple[str, Iterable[bytes]]] = []
         self._created: list[str] = []
@@ -100,6 +101,8 @@ class Checkpoint:
         """End the checkpoint. Unless it is committed, its new attachments do not exist."""
         store = self._store
         store.is_checkpointing = False
+        for file in store.records.files.values():
+            file.is_being_saved = False
         self.on_close.close()
         for table in self._tables.values():
             table.delta = None
@@ -122,6 +125,8 @@ class Checkpoint:
         if not records.flush():
             raise volume.failure or OSError(errno.ENOSPC, "no disk space for records")
         sizes = {file: file.size for file in records.files.values()}
+        for file in sizes:
+            file.is_being_saved = True
         for file, size in sizes.items():
             if file.synced < size:
                 yield partial(_sync, volume, file.name)
@@ -152,7 +157,7 @@ class Checkpoint:
 def _check_present(volume: Volume, names: list[str]) -> None:
     """Files of earlier checkpoints may have been deleted, which no write would notice."""
     for name in set(names).difference(original_names(volume.fs, volume.directory)):
-        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), volume.path(name))
+        raise FileNotFoundError(errno.ENOENT, "the file is missing", volume.path(name))
 
 
 def _sync(volume: Volume, name: str) -> None:

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Final
 
-from respkv.steps import PAUSED, Work
-from respkv.storage.records import RecordFile
+from respkv.steps import PAUSED, Steps, Work, complete, finish
+from respkv.storage.records import SLOT_SHIFT, RecordFile
 from respkv.storage.store import Store
 from respkv.storage.table import Table
 
@@ -21,6 +21,11 @@ STEP_COST: Final = 512 << 10  # see `Table.in_files`; about a millisecond
 STEP_COST_MAX: Final = 16 * STEP_COST
 COST_PER_APPENDED_BYTE: Final = 16  # a step grows with the writes since the last, to keep up
 LOADED_BYTES_MAX: Final = 32 << 20  # of a volume; saves a system call for each copied record
+BURST_FILES: Final = 4  # see `compact_burst`; in files of the least size
+BURST_BYTES_PER_KEY: Final = 16  # appending these takes longer than a walk of the index
+# It empties the files with this share of dead bytes, and with the second while space is low.
+DEAD_ONE_IN: Final = 2
+LOW_DEAD_ONE_IN: Final = 8
 PROBES: Final = 8  # records of a step that are checked for being in the page cache
 
 
@@ -29,6 +34,7 @@ def needs_compaction(store: Store, tables: list[Table], ratio: float = START_RAT
     if any([file.is_condemned for file in store.records.files.values()]):
         return True
     allowed = ratio * sum([table.live_bytes for table in tables]) + _small_bytes(store)
+    allowed += sum([file.size for file in _with_losses(store, tables)])
     return store.records.total_bytes > allowed or len(_small_files(store)) > SMALL_FILES_MAX
 
 
@@ -50,15 +56,10 @@ def _compacting(
     store: Store, tables: list[Table], files: list[RecordFile], copied_max: int, ratio: float
 ) -> Work[None]:
     records = store.records
-    live = [0] * (max(records.files, default=0) + 1)
-    for table in tables:
-        end = table.count
-        while (end := min(end, table.count)) and not table.is_dropped:
-            start = max(end - TALLIED_PER_STEP, 0)
-            table.tally(start, end, live)
-            end = start
-            yield 0
+    live = yield from _tallying(tables, files)
     excess = records.total_bytes - ratio * sum([table.live_bytes for table in tables])
+    excess -= sum([file.size for file in _with_losses(store, tables)])
+    files = _removable(store, tables, files)
     small = _small_files(store)
     victims = []
     for file in sorted(files, key=lambda each: live[each.slot] / each.size):
@@ -76,11 +77,81 @@ def _compacting(
         yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
     while store.is_checkpointing:  # it may have the old addresses
         yield PAUSED
-    for file in victims:
+    for file in _removable(store, tables, victims):
         records.retire(file)
         store.retired_bytes += file.size if file.synced else 0
         store.volume.compacted_bytes += live[file.slot]
     store.volume.compactions += 1
+
+
+def compact_burst(store: Store, tables: list[Table]) -> None:
+    """Compact at once if records are appended faster than `compacting` gets turns.
+
+    A transaction, a script or a replay can rewrite the same values thousands of times without one.
+
+    Raises:
+        RecordDamaged: see `compacting`.
+    """
+    records, volume = store.records, store.volume
+    records.has_new_file = False
+    burst = records.appended_bytes - records.burst_start
+    if burst < BURST_BYTES_PER_KEY * sum([table.count for table in tables]):
+        return
+    least, free = BURST_FILES * volume.file_bytes_min, volume.fs.free_bytes(volume.directory)
+    if burst >= min(least, free // 4) and needs_compaction(store, tables):
+        compact_unsaved(store, tables, DEAD_ONE_IN if free > 2 * least else LOW_DEAD_ONE_IN)
+
+
+def compact_unsaved(store: Store, tables: list[Table], dead_one_in: int) -> None:
+    """Without yielding, empty and delete the sparse files that no checkpoint refers to.
+
+    This needs no free space: the copies wait in memory until the files are deleted.
+    """
+    records, volume = store.records, store.volume
+    files = [
+        file
+        for file in records.closed_files()
+        if not (file.is_being_saved or store.file_set.is_shared(file.name))
+    ]
+    live = finish(_tallying(tables, files)) if files else []
+    victims, room = [], volume.unwritten_bytes_max
+    for file in sorted(files, key=lambda each: live[each.slot] / each.size):
+        if dead_one_in * (file.size - live[file.slot]) >= file.size and live[file.slot] <= room:
+            victims.append(file)
+            room -= live[file.slot]
+    complete(_walking(store, tables, victims, Table.rewrite, STEP_COST_MAX))
+    for file in _removable(store, tables, victims):
+        records.retire(file)
+        store.file_set.delete_if_obsolete(file.name)
+        volume.compacted_bytes += live[file.slot]
+    if records.is_stalled:
+        records.flush()
+    records.has_new_file, records.burst_start = False, records.appended_bytes
+
+
+def _tallying(tables: list[Table], files: list[RecordFile]) -> Steps[list[int]]:
+    """Return the live bytes by slot."""
+    live = [0] * (max([file.slot for file in files], default=0) + 1)
+    for table in tables:
+        end = table.count
+        while (end := min(end, table.count)) and not table.is_dropped:
+            start = max(end - TALLIED_PER_STEP, 0)
+            table.tally(start, end, live)
+            end = start
+            yield 0
+    return live
+
+
+def _with_losses(store: Store, tables: list[Table]) -> list[RecordFile]:
+    """Return the files with lost records. They stay, so that an operator can restore them."""
+    slots = {at >> SLOT_SHIFT for table in tables if not table.is_dropped for at in table.lost}
+    return [store.records.files[slot] for slot in sorted(slots)]
+
+
+def _removable(store: Store, tables: list[Table], files: list[RecordFile]) -> list[RecordFile]:
+    """Leave out the files with lost records, and those that another compaction has retired."""
+    kept = _with_losses(store, tables)
+    return [at for at in files if store.records.files.get(at.slot) is at and at not in kept]
 
 
 def _unload(file: RecordFile) -> None:

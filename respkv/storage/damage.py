@@ -8,6 +8,9 @@ from respkv.log.spares import DISK_FULL_ERRNOS
 
 # The last two are what Linux file systems report for a failed checksum and for corrupt metadata.
 DAMAGE_ERRNOS: Final = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", 0))
+# The reason for a record that `Table.write_unknown` has made unreadable.
+DERIVED: Final = "a write to this key needed a damaged value"
+SHOWN_KEY_BYTES_MAX: Final = 200
 NO_DESCRIPTOR_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 
 
@@ -17,6 +20,20 @@ class RecordDamaged(OSError):
     def __init__(self, damage: LogDamaged) -> None:
         super().__init__(errno.EIO, str(damage))
         self.damage = damage
+
+
+class RecordLost(RecordDamaged):
+    """A record cannot be read, and nothing can replace it. The store's other keys stay in use."""
+
+    def __init__(self, damage: LogDamaged, key: bytes | None, position: int) -> None:
+        super().__init__(damage)
+        self.key = key  # None: the damage includes the name
+        self.position = position
+
+
+def shown_key(key: bytes) -> str:
+    """Return the start of a key, quoted and escaped, for one line of a message."""
+    return repr(key[:SHOWN_KEY_BYTES_MAX])[1:]
 
 
 def damage_in(error: LogDamaged | OSError, path: str) -> LogDamaged:

@@ -3,8 +3,12 @@
 A record is its body and an XXH32, whose seed depends on the file's name and the offset. Only its
 address tells where it ends: a file's slot (16 bits), the offset (26) and a size code (20). A long
 record is padded to whole blocks, which the code then counts; the padding ends with its size, u16.
+
+The *head* of a large record, its first bytes, can be read alone. For that, the body's size u32 and a
+checksum of both precede the record. They are outside its address, and release 0.4 wrote none.
 """
 
+import errno
 from collections.abc import Callable
 from contextlib import closing, suppress
 from itertools import groupby
@@ -14,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 from xxhash import xxh32_digest
 
 from respkv.log.damage import LogDamaged
-from respkv.storage.damage import DAMAGE_ERRNOS, RecordDamaged, is_shortage
+from respkv.storage.damage import DAMAGE_ERRNOS, DERIVED, RecordDamaged, is_shortage
 from respkv.storage.volume import RECORDS, FileSet, Volume
 
 if TYPE_CHECKING:
@@ -28,9 +32,11 @@ OFFSET_MASK: Final = (1 << OFFSET_BITS) - 1
 LONG_BYTES: Final = 1 << (SIZE_BITS - 1)
 BLOCK_BYTES: Final = 4_096
 CHECKSUM_BYTES: Final = 4
+DERIVED_SEED: Final = 1 << 30  # added to the seed of a record that is unreadable on purpose
 FILE_SHARE: Final = 16  # a new file may grow to this fraction of all
-FETCHED_BYTES_MAX: Final = 4 << 20
-FETCHED_OVERHEAD_BYTES: Final = 128
+HEAD_BYTES: Final = 512
+PREFIX_BYTES: Final = 8
+SMALL_BYTES_MAX: Final = 2_048  # such a record is always read whole
 RANGE_BYTES_MAX: Final = 256 << 10
 FileRange = tuple[str, int, int]  # a file's name, the start and the end
 _checksum: Final[Callable[[bytes, int], bytes]] = xxh32_digest
@@ -45,6 +51,29 @@ def size_at(address: "i64") -> "i64":
 def offset_at(address: "i64") -> "i64":
     """Return the offset of a record in its file."""
     return address >> SIZE_BITS & OFFSET_MASK
+
+
+def range_of(name: str, address: int, is_whole: bool) -> FileRange:
+    """Return the bytes that reading a record or its head takes."""
+    start, size = int(offset_at(address)), int(size_at(address))
+    if is_whole or size <= SMALL_BYTES_MAX:
+        return name, start, start + size
+    return name, max(start - PREFIX_BYTES, 0), start + HEAD_BYTES
+
+
+class Fetched:
+    """The verified body of a record, or its head. Without data, the record must be read again."""
+
+    def __init__(self, file: "RecordFile", address: int, data: bytes, size: int) -> None:
+        self.file = file
+        self.address = address
+        self.data = data
+        self.size = size  # of the whole body
+        self.position = -1  # in its table
+
+    def is_whole(self) -> bool:
+        """Return whether `data` is the whole body."""
+        return len(self.data) == self.size
 
 
 class RecordFile:
@@ -62,8 +91,7 @@ class RecordFile:
         self.buffer = bytearray()
         self.loaded = b""  # its content, while compaction reads much of it
         self.is_condemned = False  # deleted or truncated: compaction saves what can still be read
-        self.volume.record_files += 1
-        self._fetched_base: int = self.volume.record_files << OFFSET_BITS  # slots are reused
+        self.is_being_saved = False  # the running checkpoint may refer to it
 
     def read(self, address: int) -> bytes:
         """Return the body of a record.
@@ -71,68 +99,99 @@ class RecordFile:
         Raises:
             RecordDamaged: it has changed since it was written, or cannot be read.
         """
-        offset, size = int(offset_at(address)), int(size_at(address))
-        if offset >= self.written:
-            start = offset - self.written
-            record = bytes(self.buffer[start : start + size])
-        elif offset + size <= len(self.loaded):
-            record = self.loaded[offset : offset + size]
-        elif (fetched := self.volume.fetched.pop(self._fetched_base + offset, None)) is not None:
-            record = fetched
-            self.volume.fetched_bytes -= size + FETCHED_OVERHEAD_BYTES
-        else:
-            try:
-                record = self.volume.file(self.name).read_at(offset, size)
-            except OSError as error:
-                if error.errno not in DAMAGE_ERRNOS:
-                    raise
-                raise self._damaged(offset, f"it cannot be read ({error.strerror})") from None
-        body = record[: size - CHECKSUM_BYTES]
-        if len(record) != size or not record.endswith(_checksum(body, self.salt + offset)):
-            raise self._damaged(offset, "record checksum mismatch")
-        if size >= LONG_BYTES:
-            return body[: -int.from_bytes(body[-2:], "little")]
-        return body
+        offset = int(offset_at(address))
+        record = self.read_unverified(offset, int(size_at(address)))
+        body = self._body_in(record, address)
+        if body:
+            return body
+        is_derived = record.endswith(
+            _checksum(record[:-CHECKSUM_BYTES], self.salt + offset + DERIVED_SEED)
+        )
+        raise self._damaged(offset, DERIVED if is_derived else "record checksum mismatch")
 
-    def fetch(self, address: int) -> bool:
-        """Keep a record for the next `read`; return False if that would wait for the device."""
-        offset, size, volume = int(offset_at(address)), int(size_at(address)), self.volume
-        if offset >= self.written or self.loaded:
-            return True
+    def read_head(self, address: int) -> Fetched:
+        """Return the head of a record if that can be verified, or else its body; raises like `read`."""
+        start = int(offset_at(address)) - PREFIX_BYTES
+        if size_at(address) > SMALL_BYTES_MAX and start >= 0:
+            head = self._head_in(self.read_unverified(start, PREFIX_BYTES + HEAD_BYTES), address)
+            if head is not None:
+                return head
+        body = self.read(address)
+        return Fetched(self, address, body, len(body))
+
+    def read_unverified(self, offset: int, size: int) -> bytes:
+        """Return the bytes of a record, or a part of them; raises `RecordDamaged` for an I/O error."""
+        if offset >= self.written:
+            return bytes(self.buffer[offset - self.written : offset - self.written + size])
+        if offset + size <= len(self.loaded):
+            return self.loaded[offset : offset + size]
         try:
-            record = volume.fs.read_cached(volume.file(self.name), offset, size)
-        except OSError:
-            return True  # the read reports it
+            return self.volume.file(self.name).read_at(offset, size)
+        except OSError as error:
+            if error.errno not in DAMAGE_ERRNOS:
+                raise
+            raise self._damaged(offset, f"it cannot be read ({error.strerror})") from None
+
+    def fetch(self, address: int, is_whole: bool) -> Fetched | None:
+        """Like `read` or `read_head`, but return None rather than wait for the device."""
+        offset, size = int(offset_at(address)), int(size_at(address))
+        if not is_whole and size > SMALL_BYTES_MAX and offset >= PREFIX_BYTES:
+            raw = self._read_cached(offset - PREFIX_BYTES, PREFIX_BYTES + HEAD_BYTES)
+            head = None if raw is None else self._head_in(raw, address)
+            if raw is None or head is not None:
+                return head
+        record = self._read_cached(offset, size)
         if record is None:
-            return False
-        if volume.fetched_bytes > FETCHED_BYTES_MAX:
-            volume.fetched.clear()
-            volume.fetched_bytes = 0
-        volume.fetched[self._fetched_base + offset] = record
-        volume.fetched_bytes += size + FETCHED_OVERHEAD_BYTES
-        return True
+            return None
+        body = self._body_in(record, address)
+        return Fetched(self, address, body, len(body))
+
+    def is_cold(self, address: int) -> bool:
+        """Return whether reading the end of a record would wait for the device."""
+        return self._read_cached(int(offset_at(address) + size_at(address)) - 1, 1) is None
+
+    def _read_cached(self, offset: int, size: int) -> bytes | None:
+        volume = self.volume
+        try:
+            if offset >= self.written or self.loaded:
+                return self.read_unverified(offset, size)
+            return volume.read_cached(volume.file(self.name), offset, size)
+        except OSError:
+            return b""  # the read reports it
+
+    def _body_in(self, record: bytes, address: int) -> bytes:
+        """Return b"" if the checksum fails."""
+        size = int(size_at(address))
+        body = record[: size - CHECKSUM_BYTES]
+        seed = self.salt + int(offset_at(address))
+        if len(record) != size or not record.endswith(_checksum(body, seed)):
+            return b""
+        return body[: -int.from_bytes(body[-2:], "little")] if size >= LONG_BYTES else body
+
+    def _head_in(self, raw: bytes, address: int) -> Fetched | None:
+        head, seed = raw[PREFIX_BYTES:], self.salt + int(offset_at(address)) - PREFIX_BYTES
+        if raw[4:PREFIX_BYTES] != _checksum(raw[:4] + head, seed):
+            return None
+        return Fetched(self, address, head, int.from_bytes(raw[:4], "little"))
 
     def load(self) -> None:
         """Read the whole file into `loaded`, on any thread. An error is left to `read`."""
         with suppress(OSError), closing(self.volume.fs.open(self.volume.path(self.name))) as file:
             self.loaded = file.read_at(0, self.written)
 
-    def is_cold(self, address: int) -> bool:
-        """Return whether reading a record would wait for the device."""
-        return not self.fetch(address)
-
     def write(self) -> None:
         """Write the buffer, or raise OSError and keep it."""
         volume = self.volume
+        if volume.promised_bytes and volume.fs.free_bytes(
+            volume.directory
+        ) < volume.promised_bytes + len(self.buffer):
+            raise OSError(errno.ENOSPC, "the free space is promised to the log")
         volume.file(self.name, create=not self.written).write_at(self.written, bytes(self.buffer))
         volume.written_bytes += self.size - self.written
         self.written, self.buffer = self.size, bytearray()
 
     def _damaged(self, offset: int, why: str) -> RecordDamaged:
-        damage = LogDamaged(self.volume.path(self.name), offset, why)
-        if self.file_set.on_damage is not None:
-            self.file_set.on_damage(damage)
-        return RecordDamaged(damage)
+        return RecordDamaged(LogDamaged(self.volume.path(self.name), offset, why))
 
 
 class Records:
@@ -148,16 +207,25 @@ class Records:
         self.appended_bytes = 0
         self.is_stalled = False  # the last flush has failed
         self.stall_errno = 0
+        self.has_new_file = False  # since `compact_burst` has looked
+        self.burst_start = 0  # `appended_bytes` when a compaction last had a chance to run
+        self.volume = None if file_set is None else file_set.volume
         self._file_set = file_set
         self._active: RecordFile | None = None
         self._active_bytes_max = 0
 
-    def append(self, body: bytes) -> int:
-        """Add a record, and return its address."""
+    def append(self, body: bytes, is_readable: bool = True) -> int:
+        """Add a record, and return its address. An unreadable one fails as `DERIVED`."""
         file = self._active
         if file is None or file.size >= self._active_bytes_max:
             file = self._begin_file()
         code = size = len(body) + CHECKSUM_BYTES
+        if size > SMALL_BYTES_MAX:
+            head = len(body).to_bytes(4, "little") + body[:HEAD_BYTES]
+            file.buffer += head[:4]
+            file.buffer += _checksum(head, file.salt + file.size) if is_readable else bytes(4)
+            file.size += PREFIX_BYTES
+            self.total_bytes += PREFIX_BYTES
         if size >= LONG_BYTES:
             padding = -(size + 2) % BLOCK_BYTES + 2
             body += bytes(padding - 2) + padding.to_bytes(2, "little")
@@ -165,7 +233,7 @@ class Records:
             code = LONG_BYTES + size // BLOCK_BYTES
         offset = file.size
         file.buffer += body
-        file.buffer += _checksum(body, file.salt + offset)
+        file.buffer += _checksum(body, file.salt + offset + (0 if is_readable else DERIVED_SEED))
         file.size += size
         self.total_bytes += size
         self.appended_bytes += size
@@ -176,10 +244,6 @@ class Records:
     def file_at(self, address: int) -> RecordFile:
         """Return the file that has a record."""
         return self.files[address >> SLOT_SHIFT]
-
-    def read(self, address: int) -> bytes:
-        """Return the body of a record; raises like `RecordFile.read`."""
-        return self.files[address >> SLOT_SHIFT].read(address)
 
     def flush(self) -> bool:
         """Write all buffers, without a sync; return whether that succeeded."""
@@ -195,6 +259,10 @@ class Records:
             return False
         unwritten = sum([file.size - file.written for file in self.files.values()])
         return unwritten > self._file_set.volume.unwritten_bytes_max
+
+    def closed_files(self) -> list[RecordFile]:
+        """Return the files to which nothing more is appended."""
+        return [file for file in self.files.values() if file is not self._active]
 
     def end_file(self) -> None:
         """Append the next record to a new file."""
@@ -218,7 +286,7 @@ class Records:
     def prefetcher(self, addresses: list[int]) -> Callable[[], None]:
         """Return a call, for any thread, that brings some records into the page cache."""
         assert self._file_set is not None
-        ranges = ranges_of([(self.file_at(address).name, address) for address in addresses])
+        ranges = merged([range_of(self.file_at(at).name, at, True) for at in addresses])
         return RangeReader(self._file_set.volume, ranges).run
 
     def _begin_file(self) -> RecordFile:
@@ -232,7 +300,8 @@ class Records:
         self.add_file(file)
         self._active = file
         wanted = max(self.total_bytes // FILE_SHARE, file.volume.file_bytes_min)
-        self._active_bytes_max = min(wanted, OFFSET_MASK)
+        self._active_bytes_max = min(wanted, OFFSET_MASK - PREFIX_BYTES)
+        self.has_new_file = True
         return file
 
     def _write(self, file: RecordFile) -> None:
@@ -244,12 +313,10 @@ class Records:
                 file.volume.failure = error.with_traceback(None)
 
 
-def ranges_of(records: list[tuple[str, int]]) -> list[FileRange]:
-    """Return the reads for these file names and addresses; neighbouring records share one."""
+def merged(wanted: list[FileRange]) -> list[FileRange]:
+    """Return the reads for these ranges; neighbours share one."""
     ranges: list[FileRange] = []
-    for name, address in sorted(records):
-        start = int(offset_at(address))
-        end = start + int(size_at(address))
+    for name, start, end in sorted(wanted):
         if ranges and ranges[-1][0] == name:
             _, last_start, last_end = ranges[-1]
             if start <= last_end + BLOCK_BYTES and end <= last_start + RANGE_BYTES_MAX:

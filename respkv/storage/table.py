@@ -6,12 +6,23 @@ The body of a record is a kind u8, the key's size (u8; or 255, then u32), the ke
 import _imp
 import ctypes
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from librt.strings import read_u32_le
 
 from respkv.buffers import concatenate
-from respkv.storage.records import SLOT_SHIFT, RecordFile, Records, size_at
+from respkv.log.damage import LogDamaged
+from respkv.storage.damage import DERIVED, RecordDamaged, RecordLost
+from respkv.storage.records import (
+    SLOT_SHIFT,
+    SMALL_BYTES_MAX,
+    Fetched,
+    RecordFile,
+    Records,
+    offset_at,
+    size_at,
+)
 from respkv.storage.word_array import (
     TOUCHED_AT_ONCE,
     WORD_BITS,
@@ -33,6 +44,9 @@ FLAGGED: Final = 1 << 31  # in the word of the hash
 HASH_MASK: Final = FLAGGED - 1
 
 LONG_KEY: Final = 255
+HEAD_PAYLOAD_BYTES: Final = 32  # the least of the payload that a head has
+FETCHED_BYTES_MAX: Final = 4 << 20
+FETCHED_OVERHEAD_BYTES: Final = 192
 _BYTE: Final = tuple([bytes([number]) for number in range(256)])
 
 # SipHash with a secret key, so that clients cannot choose keys that collide. `hash` is the same
@@ -56,8 +70,20 @@ def payload_in(body: bytes) -> bytes:
     return body[_key_end(body) :]
 
 
+def _body_of(key: bytes, kind: int, payload: bytes) -> bytes:
+    size = len(key)
+    sized = _BYTE[size] if size < LONG_KEY else _BYTE[LONG_KEY] + size.to_bytes(4, "little")
+    return concatenate([_BYTE[kind], sized, key, payload])
+
+
 def _key_end(body: bytes) -> int:
     return 2 + body[1] if body[1] < LONG_KEY else 6 + int.from_bytes(body[2:6], "little")
+
+
+def _suffices(fetched: Fetched, is_whole: bool) -> bool:
+    if fetched.is_whole():
+        return fetched.size > 0
+    return not is_whole and _key_end(fetched.data) + HEAD_PAYLOAD_BYTES <= len(fetched.data)
 
 
 class Table:
@@ -80,6 +106,10 @@ class Table:
         self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
         self.saved_bytes = 0  # `live_bytes` in that checkpoint
+        # The records that raise `RecordLost`, by address: the damage, and the key if it is known.
+        self.lost: dict[int, tuple[LogDamaged, bytes | None]] = {}
+        self._last_key = b""
+        self._last_head: Fetched | None = None  # a command often asks for it again
         self._seed: object = seed & _SEED_MASK  # compiled, an int is boxed for each call
         self._heads = WordArray()
         self._linked: i64 = 0
@@ -97,38 +127,103 @@ class Table:
         return self.rows.get(row + HIGH) << WORD_BITS | self.rows.get(row + LOW)
 
     def read(self, position: int) -> bytes:
-        """Return the body of a position's record; raises like `RecordFile.read`."""
-        address = self.address(position)
-        return self.file_at(address).read(address)
+        """Return the body of a position's record.
+
+        Raises:
+            RecordDamaged: it cannot be read. That is a `RecordLost` if the store goes on without it.
+        """
+        return self._read(position, True).data
+
+    def read_head(self, position: int) -> Fetched:
+        """Like `read`; of a large record, the result may have only the key and a few more bytes."""
+        return self._read(position, False)
+
+    def _read(self, position: int, is_whole: bool) -> Fetched:
+        address = int(self.address(position))
+        if self.lost and address in self.lost:
+            raise self._loss_at(position)
+        fetched = self._take(address, is_whole)
+        if fetched is not None and fetched.position == position:
+            return fetched
+        file = self.file_at(address)
+        try:
+            fetched = None if is_whole else file.read_head(address)
+            if fetched is None or not _suffices(fetched, False):
+                body = file.read(address)
+                fetched = Fetched(file, address, body, len(body))
+        except RecordDamaged as error:
+            raise self._failure(position, error) from None
+        fetched.position = position
+        return fetched
 
     def file_at(self, address: int) -> RecordFile:
         """Return the file that has one of this table's records."""
         files = self.records.files if self.kept_files is None else self.kept_files
         return files[address >> SLOT_SHIFT]
 
-    def find(self, key: bytes) -> tuple[int, bytes]:
-        """Return the position of a key and the body of its record; (-1, b"") if it has none."""
-        if self._linked and not self.is_dropped:
-            hashed = self._hash(key)
-            position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
-            while position >= 0:
-                body = self.read(position)
-                if key_in(body) == key:
-                    return position, body
-                position = self._with_hash(hashed, self.rows.get(ROW_WORDS * position + NEXT))
-        return -1, b""
+    def find(self, key: bytes, is_whole: bool = True) -> Fetched | None:
+        """Return the record of a key, or its head; None if it has none. Raises like `read`."""
+        if not self._linked or self.is_dropped:
+            return None
+        fetched = self._take(key, is_whole)
+        if fetched is None:
+            fetched = self._last_head
+            if (
+                fetched is None
+                or key != self._last_key
+                or not (self._is_current(fetched) and _suffices(fetched, is_whole))
+            ):
+                fetched = self._search(key, is_whole)
+        if fetched is not None and not is_whole and len(fetched.data) <= SMALL_BYTES_MAX:
+            self._last_key, self._last_head = key, fetched
+        return fetched
+
+    def _search(self, key: bytes, is_whole: bool) -> Fetched | None:
+        hashed = self._hash(key)
+        position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
+        lost = -1
+        while position >= 0:
+            try:
+                fetched = self._read(position, is_whole)
+                if key_in(fetched.data) == key:
+                    return fetched
+            except RecordLost as loss:
+                if loss.key == key or (loss.key is None and lost < 0):
+                    lost = position
+            position = self._with_hash(hashed, self.rows.get(ROW_WORDS * position + NEXT))
+        if lost < 0:
+            return None
+        address = self.address(lost)
+        self.lost[address] = self.lost[address][0], key  # if only the hash has survived
+        raise self._loss_at(lost)
 
     def likely_address(self, key: bytes) -> int:
         """Return the address of the first record that `find` would read, or 0."""
-        hashed = self._hash(key)
-        position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
+        position = self._first_position(key)
         return 0 if position < 0 else self.address(position)
+
+    def _first_position(self, key: bytes) -> int:
+        if self.is_dropped:
+            return -1
+        hashed = self._hash(key)
+        return self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
 
     def write(self, position: int, key: bytes, kind: int, payload: bytes, flagged: bool) -> None:
         """Give a position a new record. `index_some` reports the positions that are `flagged`."""
-        size = len(key)
-        sized = _BYTE[size] if size < LONG_KEY else _BYTE[LONG_KEY] + size.to_bytes(4, "little")
-        address = self.records.append(concatenate([_BYTE[kind], sized, key, payload]))
+        self._point(position, key, self.records.append(_body_of(key, kind, payload)), flagged)
+
+    def write_unknown(self, position: int, key: bytes) -> None:
+        """Give a position a record that counts as lost, also in every later process."""
+        address = self.records.append(_body_of(key, 0, b""), False)
+        self._point(position, key, address, False)
+        file = self.file_at(address)
+        self.note_loss(
+            position, LogDamaged(file.volume.path(file.name), offset_at(address), DERIVED)
+        )
+
+    def _point(self, position: int, key: bytes, address: int, flagged: bool) -> None:
+        if self.lost:
+            self.forget_loss(position)
         old, row = self.address(position), ROW_WORDS * position
         self.live_bytes += size_at(address) - size_at(old)
         self._set_address(position, address)
@@ -151,6 +246,7 @@ class Table:
         before = self.live_bytes
         self.write(position, key, kind, payload, flagged)
         self.saved_bytes += self.live_bytes - before
+        self.records.file_at(self.address(position)).is_being_saved = True
         for word in range(NEXT):
             self.rows.amend(self.delta, ROW_WORDS * position + word)
 
@@ -159,6 +255,8 @@ class Table:
         self.count -= 1
         if not self._linked:
             return
+        if self.lost:
+            self.forget_loss(position)
         rows, last = self.rows, self.count
         old = self.address(position)
         if old:
@@ -195,6 +293,121 @@ class Table:
     def _set_address(self, position: "i64", address: "i64") -> None:
         self.rows.set(ROW_WORDS * position + LOW, address & WORD_MASK)
         self.rows.set(ROW_WORDS * position + HIGH, address >> WORD_BITS)
+
+    # --- probes ------------------------------------------------------------------------------
+
+    def fetch_key(self, key: bytes, is_whole: bool) -> int:
+        """Read ahead for `find`; return the address of the record if it is cold, or else 0."""
+        position = self._first_position(key)
+        return 0 if position < 0 else self._fetch(position, key, is_whole)
+
+    def fetch_at(self, position: int, is_whole: bool) -> int:
+        """Like `fetch_key`, for `read` or `read_head`."""
+        return self._fetch(position, None, is_whole) if position < self.count else 0
+
+    def _fetch(self, position: int, key: bytes | None, is_whole: bool) -> int:
+        address = int(self.address(position))
+        if (
+            not address
+            or (self.lost and address in self.lost)
+            or (self.is_dropped and self.kept_files is None)
+        ):
+            return 0
+        files = self.records.files if self.kept_files is None else self.kept_files
+        file = files.get(address >> SLOT_SHIFT)
+        if file is None:  # the store is closed
+            return 0
+        volume = file.volume
+        name: bytes | int = address if key is None else key
+        known = volume.fetched.get(name)
+        if isinstance(known, Fetched) and known.address == address and _suffices(known, is_whole):
+            return 0
+        if volume.fetched_bytes > FETCHED_BYTES_MAX and is_whole:
+            return address if file.is_cold(address) else 0
+        fetched = file.fetch(address, is_whole)
+        if fetched is None:
+            return address
+        if not fetched.size:
+            self._note_if_lost(position)
+        elif key is None or key_in(fetched.data) == key:
+            fetched.position = position
+            volume.fetched[name] = fetched
+            volume.fetched_bytes += len(fetched.data) + FETCHED_OVERHEAD_BYTES
+        return 0
+
+    def _take(self, name: bytes | int, is_whole: bool) -> Fetched | None:
+        """Return what a probe has read, if the record is still current."""
+        volume = self.records.volume
+        if volume is None or not volume.fetched:
+            return None
+        fetched = volume.fetched.get(name)
+        if not isinstance(fetched, Fetched):
+            return None
+        del volume.fetched[name]  # compiled, `pop` is a method call
+        volume.fetched_bytes -= len(fetched.data) + FETCHED_OVERHEAD_BYTES
+        return fetched if self._is_current(fetched) and _suffices(fetched, is_whole) else None
+
+    def _is_current(self, fetched: Fetched) -> bool:
+        address = fetched.address
+        return (
+            self.address(fetched.position) == address
+            and self.file_at(address) is fetched.file  # slots are reused
+            and not (self.lost and address in self.lost)
+        )
+
+    # --- lost records ------------------------------------------------------------------------
+
+    def note_loss(self, position: int, damage: LogDamaged) -> None:
+        """Let a position raise `RecordLost` until it is written or removed."""
+        address = self.address(position)
+        self.lost[address] = damage, self.spared_key(position)
+        self.file_at(address).volume.loss_changes += 1
+
+    def forget_loss(self, position: int) -> None:
+        """Note that nothing needs a position's record any more."""
+        address = self.address(position)
+        if self.lost.pop(address, None) is not None:
+            self.file_at(address).volume.loss_changes += 1
+
+    def spared_key(self, position: int) -> bytes | None:
+        """Return the key of a damaged record, if its hash in the index confirms it."""
+        address, key = self.address(position), None
+        with suppress(OSError, IndexError):
+            key = key_in(
+                self.file_at(address).read_unverified(offset_at(address), size_at(address))
+            )
+        hashed = self.rows.get(ROW_WORDS * position + HASH) & HASH_MASK
+        return key if key is not None and self._hash(key) == hashed else None
+
+    def _note_if_lost(self, position: int) -> None:
+        """Learn of a loss before a write is logged. Other damage is left to the command."""
+        address = self.address(position)
+        try:
+            self.file_at(address).read(address)
+        except RecordDamaged as error:
+            self.accepts_loss(position, error.damage)
+        except OSError:
+            pass
+
+    def accepts_loss(self, position: int, damage: LogDamaged) -> bool:
+        """Return whether damage costs only the key at a position; if so, it is noted as lost."""
+        accepts = self.file_at(self.address(position)).file_set.accepts_loss
+        if accepts is None or not accepts(damage):
+            return False
+        self.note_loss(position, damage)
+        return True
+
+    def _failure(self, position: int, error: RecordDamaged) -> RecordDamaged:
+        if self.accepts_loss(position, error.damage):
+            return self._loss_at(position)
+        on_damage = self.file_at(self.address(position)).file_set.on_damage
+        if on_damage is not None:
+            on_damage(error.damage)
+        return RecordDamaged(error.damage)
+
+    def _loss_at(self, position: int) -> RecordLost:
+        damage, key = self.lost[self.address(position)]
+        return RecordLost(damage, key, position)
 
     # --- loops over many positions -----------------------------------------------------------
 
@@ -240,9 +453,13 @@ class Table:
         return end, found
 
     def rewrite(self, positions: list[int]) -> None:
-        """Copy the records of some positions to the newest file."""
+        """Copy the records of some positions to the newest file. A lost one stays where it is."""
         for position in positions:
-            self._set_address(position, self.records.append(self.read(position)))
+            try:
+                body = self.read(position)
+            except RecordLost:
+                continue
+            self._set_address(position, self.records.append(body))
 
     # --- the hash index ----------------------------------------------------------------------
 

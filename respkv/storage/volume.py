@@ -33,15 +33,17 @@ class Volume:
         self.open_files_max = OPEN_FILES_MAX
         # A sync has failed, or a write for good. Appending never raises, so the owner checks.
         self.failure: OSError | None = None
+        self.promised_bytes = 0  # of the free space, which records must leave to others
         self.written_bytes = 0
         self.compactions = 0
         self.compacted_bytes = 0
         self.reads_ahead = True  # off where records are read at random
-        # Records that a probe has read, for the read that follows; see `RecordFile.fetch`.
-        self.fetched: dict[int, bytes] = {}
+        self.read_cached: Callable[[File, int, int], bytes | None] = fs.read_cached
+        # What probes have read for the lookups that follow: a `Fetched` by key or by address.
+        self.fetched: dict[bytes | int, object] = {}
         self.fetched_bytes = 0
         self.loaded_bytes = 0  # see `RecordFile.loaded`
-        self.record_files = 0  # counts the `RecordFile` objects
+        self.loss_changes = 0  # counts the changes of `Table.lost`, and the writes that met one
         self.masked: dict[str, LogDamaged] = {}  # by file: the damage that its mirror has hidden
         self._open: dict[str, File] = {}
 
@@ -66,6 +68,11 @@ class Volume:
             if not self.reads_ahead:
                 self.fs.advise_random(file)
         return file
+
+    def forget_fetched(self) -> None:
+        """Drop what probes have read for commands that did not need it."""
+        self.fetched.clear()
+        self.fetched_bytes = 0
 
     def size_of(self, name: str) -> int:
         """Return the size of a file; 0 if it cannot be opened."""
@@ -105,6 +112,8 @@ class FileSet:
         self.owner = owner
         self.obsolete: list[str] = []
         self.on_damage: Callable[[LogDamaged], None] | None = None  # called before a read raises
+        # Asked first: whether the damage should cost only its key, and raise `RecordLost`.
+        self.accepts_loss: Callable[[LogDamaged], bool] | None = None
         self._holds: dict[str, int] = {}
         self._manifests: dict[str, list[str]] = {}
 
@@ -126,6 +135,10 @@ class FileSet:
             if not self._holds[name]:
                 del self._holds[name]
                 self.obsolete.append(name)
+
+    def is_shared(self, name: str) -> bool:
+        """Return whether a file has a second holder, such as a manifest besides its store."""
+        return self._holds[name] > 1
 
     def manifests(self) -> list[str]:
         """Return the names of the manifests that were opened or written, and not removed."""
@@ -152,6 +165,13 @@ class FileSet:
         self.obsolete = [
             name for name in names if owner_of(name) == self.owner and name not in self._holds
         ]
+
+    def delete_if_obsolete(self, name: str) -> None:
+        """Delete one file on this thread, unless it is held."""
+        if name in self.obsolete:
+            self.obsolete.remove(name)
+            self.volume.close(name)
+            self.volume.remove(name)
 
     def deleting(self) -> Work[None]:
         """Delete the obsolete files."""

@@ -1,7 +1,6 @@
 """Linux, the platform for production."""
 
 import ctypes
-import errno
 import fcntl
 import locale
 import os
@@ -31,7 +30,6 @@ _DENSE: Final = 0.8  # the resident share of a mapping; huge pages would fill it
 _ANONYMOUS_MAPPING: Final = re.compile(
     rb"^(\w+)-\w+ rw-p 0+ 00:00 0 .*\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)", re.MULTILINE
 )
-_UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EPERM)
 _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
 
 
@@ -39,8 +37,8 @@ class Linux(Posix):
     """Linux implementations; `System` documents the methods."""
 
     direct_flag = os.O_DIRECT
+    nowait_flag = getattr(os, "RWF_NOWAIT", 0)
     has_sync_process = True
-    _has_nowait = hasattr(os, "RWF_NOWAIT")
     _wants_huge_pages = True
 
     def allocate(self, fd: int, size: int) -> None:
@@ -48,18 +46,6 @@ class Linux(Posix):
 
     def datasync(self, fd: int) -> None:
         os.fdatasync(fd)
-
-    def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
-        if self._has_nowait:
-            buffer = bytearray(size)
-            try:
-                count = os.preadv(fd, (buffer,), offset, os.RWF_NOWAIT)
-                return bytes(buffer) if count == size else None
-            except OSError as error:
-                if error.errno not in _UNSUPPORTED:
-                    return None
-                self._has_nowait = False  # a server has one directory
-        return super().read_cached(fd, size, offset)
 
     def advise_random(self, fd: int) -> None:
         with suppress(OSError):

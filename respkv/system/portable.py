@@ -25,6 +25,7 @@ class System(ABC):
     """Portable defaults, which each platform overrides where it has something better."""
 
     direct_flag = 0  # O_DIRECT, to bypass the page cache; 0: not available
+    nowait_flag = 0  # RWF_NOWAIT, to read only from the page cache; 0: not available
     has_sync_process = False  # needs `fork`, and descriptor passing over packet sockets
     has_unix_sockets = False
     sockets_are_files = False  # `os.write` accepts socket descriptors
@@ -65,7 +66,7 @@ class System(ABC):
     def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
         """Return these bytes, or None if reading them would wait for the device.
 
-        A system that cannot tell times the read. After slow ones, all count as slow for a while.
+        This is for a system without `nowait_flag`, and times the read. After slow ones, all count as slow for a while.
         """
         began = time.perf_counter()
         if began < self._slow_reads_until:

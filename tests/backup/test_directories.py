@@ -157,7 +157,7 @@ def test_a_copy_that_lacks_its_snapshot_gives_at_most_an_earlier_one(source, tar
     source.call("SAVE")
     source.run("SET late value")
     copy = copy_of(server, tmp_path / "copy")
-    for manifest in copy.glob("checkpoint-*"):
+    for manifest in copy.glob("*checkpoint-*"):
         manifest.unlink()
     error = refused_restore(target, "--from-dir", copy, "--accept-loss")
     assert "which is missing; no data can be read" in error

@@ -75,6 +75,9 @@ def test_a_checkpoint_without_a_log_is_to_be_restored(copy, tmp_path, capsys):
 def test_a_log_without_its_checkpoint_is_not_intact_and_needs_a_backup(copy, capsys, damage, files):
     (file,) = copy.glob(files)
     spoil(file, damage)
+    assert wal(["salvage", str(copy)]) == 0  # the mirror is enough
+    capsys.readouterr()
+    spoil(copy / f"mirror-{file.name}", damage)
     assert wal(["salvage", str(copy), "--accept-loss"]) == 1
     output = capsys.readouterr().out
     assert file.name in output

@@ -13,12 +13,12 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
     packed = unpacked = 0
     for database in keyspace.databases:
         for key in list(database.cache.by_key):
-            value = database.value_of(key)
+            value = database.get(key)
             if not isinstance(value, Container):
                 continue
             if wants_packed():
                 pack(database, key)
-                packed += database.value_of(key) is not value
+                packed += database.get(key) is not value
             elif isinstance(value, Packed):
                 unpack(database, key, value)
                 unpacked += 1

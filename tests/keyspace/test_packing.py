@@ -25,7 +25,7 @@ READING = {
     "hash": "HGET k 1; HMGET k 1 2; HGETALL k; HKEYS k; HVALS k; HLEN k; HINCRBY k 1 1",
     "set": "SISMEMBER k 1; SMISMEMBER k 1 2; SMEMBERS k; SCARD k",
     "zset": "ZSCORE k 1; ZMSCORE k 1 2; ZCARD k; ZINCRBY k 1 1; ZREMRANGEBYSCORE k 0 0",
-    "list": "LLEN k; LRANGE k 0 -1; LMOVE k k LEFT RIGHT; LREM k 0 absent; RPOP k",
+    "list": "LRANGE k 0 -1; LLEN k; LMOVE k k LEFT RIGHT; LREM k 0 absent; RPOP k",
 }
 GENERIC = (
     "EXPIRE k 100; TTL k; PERSIST k; EXISTS k; TYPE k; TOUCH k; OBJECT ENCODING k; DUMP k; GET k;"

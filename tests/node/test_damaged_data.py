@@ -3,11 +3,13 @@
 import signal
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 
+from respkv.keyspace.cache.value_records import ATTACHED_BYTES
+from tests.harness.client import Client
 from tests.harness.process import ServerProcess
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -28,24 +30,174 @@ def overwrite(server: ServerProcess, old: bytes, new: bytes) -> Path:
     return path
 
 
-def test_the_server_names_the_file_and_skips_no_write(server: ServerProcess) -> None:
+def restart_damaged(server: ServerProcess, old: bytes = b"<value>") -> Path:
     server.stop()
-    path = overwrite(server, b"<value>", b"<VALUE>")
+    path = overwrite(server, old, old.swapcase())
     server.start()
-    server.wait(lambda: f"alarm data_damaged: {path}" in server.log_text())
-    assert server.ask(b"GET other") == b"$6\r\nintact\r\n"
-    assert server.ask(b"APPEND key !") == b""
-    for launches in (False, True, True):  # two crashes in one entry would make it a poison entry
-        if launches:
-            server.launch()
-        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
-        last = server.log_text().splitlines()[-1]
-        assert f"{path} is damaged" in last
-        assert f"respkv wal salvage {server.directory}" in last
-    overwrite(server, b"<VALUE>", b"<value>")
+    return path
+
+
+def is_lost(reply: object, key: str = "key") -> bool:
+    return str(reply).startswith(f"DAMAGED The value of key '{key}' is lost")
+
+
+def has_alarm(client: Client) -> bool:
+    return b"alarm_data_damaged" in client.call("INFO")
+
+
+@pytest.mark.parametrize("way_out", ["DEL key", "SET key new", "FLUSHALL", "PEXPIRE key 1"])
+@pytest.mark.parametrize("damaged", [b"<value>", b"key<"], ids=["value", "name"])
+def test_a_damaged_record_costs_only_its_key(server, damaged, way_out) -> None:
+    path = restart_damaged(server, damaged)
+    with Client(server.port) as client:
+        assert client.call("SAVE") == b"OK"
+        assert set(client.call("SCAN", "0")[1]) - {b"key"} == {b"other"}
+        assert is_lost(client.call("GET", "key"))
+        assert client.call("GET", "other") == b"intact"
+        server.wait(lambda: f"alarm data_damaged: {path}" in server.log_text())
+        assert client.call("SAVE") == b"OK"
+        assert not isinstance(client.pipeline(way_out)[0], Exception)
+        server.wait(lambda: not has_alarm(client))
+    server.kill()
     server.start()
-    assert server.ask(b"GET key") == b"$8\r\n<value>!\r\n"
+    assert server.ask(b"GET key") == (b"$3\r\nnew\r\n" if "SET" in way_out else b"$-1\r\n")
     assert "Traceback" not in server.log_text()
+
+
+def test_a_write_that_needs_a_lost_value_is_not_logged(server: ServerProcess) -> None:
+    restart_damaged(server)
+    with Client(server.port) as client:
+        for line in ("APPEND key !", "RENAME key other", "SET key new GET", "BITOP NOT other key"):
+            assert is_lost(client.pipeline(line)[0])
+        assert "EXECABORT" in str(client.pipeline("MULTI", "DEL other", "INCR key", "EXEC")[-1])
+        script = "return redis.pcall('COPY', KEYS[1], 'other', 'REPLACE')"
+        assert is_lost(client.call("EVAL", script, "1", "key"))
+    restart_damaged(server, b"<VALUE>")  # the operator restores the file
+    with Client(server.port) as client:
+        assert client.call("MGET", "key", "other") == [b"<value>", b"intact"]
+
+
+@pytest.mark.parametrize("lines", ["DEL key|RPUSH key a", "MULTI|DEL key|RPUSH key a|EXEC"])
+def test_a_lost_key_can_be_deleted_and_used_in_one_request(server, lines) -> None:
+    restart_damaged(server)
+    with Client(server.port) as client:
+        assert client.pipeline(*lines.split("|"))[-1] in (1, [1, 1])
+
+
+def test_a_replay_that_needs_a_lost_value_presents_no_wrong_one(server: ServerProcess) -> None:
+    lines = "SET copy old|COPY key copy REPLACE|APPEND key !|RENAME copy renamed|SET copy new|"
+    lines += "WATCH key|MULTI|SET watching 1|EXEC|WATCH other|MULTI|SET unrelated 1|EXEC"
+    with Client(server.port) as client:
+        client.pipeline(*lines.split("|"))
+    restart_damaged(server)
+    for _ in range(2):
+        with Client(server.port) as client:
+            for key in ("key", "renamed", "watching"):
+                assert is_lost(client.call("GET", key), key)
+            assert client.call("MGET", "other", "copy", "unrelated") == [b"intact", b"new", b"1"]
+            assert client.call("SAVE") == b"OK"
+        server.kill()
+        server.start()
+
+
+def test_a_replay_keeps_no_group_and_no_element_that_was_delivered(server: ServerProcess) -> None:
+    with Client(server.port) as client, Client(server.port) as worker:
+        for stream, field in (("bad", "<value>"), ("good", "intact")):
+            client.pipeline(f"XADD {stream} 1-1 f {field}", f"XGROUP CREATE {stream} g 0")
+        client.pipeline("DEL key", "RPUSH queue <value>", "SAVE")
+        client.pipeline("XREADGROUP GROUP g c STREAMS bad good > >", "LPOP queue")
+        worker.send("BLPOP", "queue", "0")
+        server.wait(lambda: b"blocked_clients:1" in client.call("INFO", "clients"))
+        client.pipeline("DEL queue", "RPUSH queue first second")
+        assert worker.reply() == [b"queue", b"first"]
+    server.stop()
+    for path in server.directory.glob("records-*"):
+        path.write_bytes(path.read_bytes().replace(b"<value>", b"<VALUE>"))
+    server.start()
+    with Client(server.port) as client:
+        assert is_lost(client.call("XPENDING", "good", "g"), "good")
+        assert is_lost(client.call("LPOP", "queue"), "queue")
+        assert client.pipeline("DEL queue", "RPUSH queue third", "LPOP queue")[-1] == b"third"
+
+
+def test_a_write_that_meets_a_lost_value_by_a_pattern_has_no_effect(server: ServerProcess) -> None:
+    restart_damaged(server)
+    with Client(server.port) as client:
+        assert is_lost(client.pipeline("RPUSH ids ey", "SORT ids BY k* ALPHA STORE other")[-1])
+        assert client.call("GET", "other") == b"intact"
+
+
+def test_compaction_keeps_the_file_of_a_lost_value(server: ServerProcess) -> None:
+    path = restart_damaged(server)
+    with Client(server.port) as client:
+        assert is_lost(client.call("GET", "key"))
+        client.call("CONFIG", "SET", "cache-memory", "0")
+        while b"compactions:0" in client.call("INFO", "storage"):
+            client.call("SET", "other", bytes(100_000))
+        assert client.call("SAVE") == b"OK"
+    assert path.exists()
+    restart_damaged(server, b"<VALUE>")
+    assert server.ask(b"GET key") == b"$7\r\n<value>\r\n"
+
+
+@pytest.mark.parametrize("has_later_write", [False, True])
+@pytest.mark.parametrize("fault", ["deleted", "zeroed"])
+def test_save_replaces_files_without_which_it_would_not_open(
+    server, fault, has_later_write
+) -> None:
+    for path in server.directory.glob("*index-*"):
+        path.unlink() if fault == "deleted" else path.write_bytes(bytes(path.stat().st_size))
+    if has_later_write:
+        server.ask(b"SET later 1")
+    assert server.ask(b"SAVE") == b"+OK\r\n"
+    server.kill()
+    server.start()
+    assert server.ask(b"DBSIZE") == b":%d\r\n" % (2 + has_later_write)
+
+
+@pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
+@pytest.mark.parametrize(
+    "kind", ["checkpoint", "mirror-checkpoint", "index", "mirror-index", "records", "value"]
+)
+def test_a_flipped_bit_in_any_file_costs_at_most_one_key(tmp_path, kind, is_running) -> None:
+    random = Random(f"{kind} {is_running}")
+    data = {b"key:%d" % at: random.randbytes(random.choice((10, 5_000))) for at in range(200)}
+    data[b"large"] = random.randbytes(ATTACHED_BYTES + 1)
+    with ServerProcess(tmp_path / "data", "--cache-memory", "10kb") as server:
+        with Client(server.port) as client:
+            client.pipeline(*[("SET", key, value) for key, value in data.items()], "SAVE")
+        if not is_running:
+            server.stop()
+        path = random.choice(sorted(server.directory.glob(f"{kind}-*")))
+        with path.open("r+b") as file:
+            content = file.read()
+            at = file.seek(random.randrange(len(content)))
+            file.write(bytes([content[at] ^ 1 << random.randrange(8)]))
+        if not is_running:
+            server.start()
+        with Client(server.port) as client:
+            lost = [key for key, value in data.items() if client.call("GET", key) != value]
+            assert len(lost) <= (kind in ("records", "value"))
+            for key in lost:
+                assert is_lost(client.call("GET", key), key.decode())
+                assert client.call("SET", key, data[key]) == b"OK"
+        if not lost and kind != "records":  # nobody asks the server to mend it
+            server.wait(lambda: "partition 0 is repaired" in server.log_text())
+        server.kill()
+        server.start()
+        with Client(server.port) as client:
+            assert client.call("MGET", *data) == list(data.values())
+
+
+def test_a_missing_manifest_or_mirror_is_written_again(server: ServerProcess) -> None:
+    for kind in ("checkpoint-*", "mirror-*", "index-*"):
+        server.kill()
+        for path in server.directory.glob(kind):
+            path.unlink()
+        server.start()
+        server.wait(lambda kind=kind: any(server.directory.glob(kind)))
+        assert server.ask(b"SAVE") == b"+OK\r\n"
+        assert server.ask(b"GET key") == b"$7\r\n<value>\r\n"
 
 
 def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) -> None:
@@ -53,7 +205,7 @@ def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) ->
     assert server.ask(b"SAVE") == b"+OK\r\n"
     server.process.send_signal(signal.SIGSTOP)  # or a repair could end before the damage does
     overwrite(server, b"<value>", b"<VALUE>")
-    for pattern in ("index-*", "value-*", "records-*"):
+    for pattern in ("*index-*", "value-*", "records-*"):
         for path in server.directory.glob(pattern):
             path.unlink(missing_ok=True)
     server.process.send_signal(signal.SIGCONT)

@@ -76,8 +76,8 @@ BUGS = [
         "storage/compaction.py",
         [
             (
-                "records.retire(file)\n",
-                "records.retire(file)\n        store.file_set.obsolete.append(file.name)\n",
+                "        store.retired_bytes +=",
+                "        store.file_set.obsolete.append(file.name)\n        store.retired_bytes +=",
             )
         ],
         profile="disks",
@@ -87,6 +87,17 @@ BUGS = [
         "storage/compaction.py",
         [("while store.is_checkpointing:", "while False:")],
         test=POWER_LOSS,
+    ),
+    PlantedBug(
+        "storage: a burst deletes a checkpoint's file",
+        "storage/volume.py",
+        [("return self._holds[name] > 1", "return False")],
+        test="tests/cluster/failover/test_disk_reserve.py::test_small_updates_of_cold_hashes_do_not_fill_the_disk",
+    ),
+    PlantedBug(
+        "storage: a lookup takes an outdated record",
+        "storage/table.py",
+        [("self.address(fetched.position) == address", "True")],
     ),
     PlantedBug(
         "storage: index files are never deleted",

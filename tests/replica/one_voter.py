@@ -81,6 +81,10 @@ class OneVoter(Clock):
     def send(self, message: Any) -> None:
         """Drop the message."""
 
+    def call_soon(self, call: Callable[[], object]) -> None:
+        """Call at once."""
+        call()
+
     def request_end_of_turn(self) -> None:
         """Request a turn, which `turns` runs."""
         self._turn_requested = True

@@ -57,7 +57,8 @@ class ModelledStore(Driver):
     def put(self, number: int, key: bytes, size: int) -> None:
         """Give a key a random payload."""
         table = self._tables[number]
-        position, _ = table.find(key)
+        found = table.find(key)
+        position = -1 if found is None else found.position
         assert (position >= 0) == (key in self.values[number])
         if position < 0:
             position = table.append()
@@ -85,7 +86,7 @@ class ModelledStore(Driver):
             del keys[-1], self.values[number][key]
             table.remove(position)
             table.columns[0].set(position, table.columns[0].get(table.count))
-            assert table.find(key) == (-1, b"")
+            assert table.find(key) is None
 
     def flush(self, number: int) -> None:
         """Replace a table by an empty one, and free it."""
@@ -112,7 +113,9 @@ def _compare(table: Table, items: list[tuple[bytes, bytes]]) -> None:
     assert table.count == len(items)
     assert table.live_bytes == sum(size_at(table.address(at)) for at in range(table.count))
     for position, (key, payload) in enumerate(items):
-        found, body = table.find(key)
-        assert found == position
+        head, found = table.find(key, False), table.find(key)
+        body = found.data
+        assert (head.position, head.size, found.position) == (position, len(body), position)
+        assert body.startswith(head.data)
         assert (body[0], key_in(body), payload_in(body)) == (len(payload) % 256, key, payload)
         assert table.columns[0].get(position) == len(payload)

@@ -29,9 +29,14 @@ class StoredKeyspace(Driver):
         self.store = backing.store
         self.keyspace = self._load(backing) if self.saved else Keyspace(backing=backing)
 
+    def restart_unchecked(self) -> None:
+        """Like `restart` after a kill, without reading all values for their digest."""
+        self._digests[self.saved] = b""
+        self.restart(power_loss=False)
+
     def _load(self, backing: Backing) -> Keyspace:
         keyspace = finish(opening_checkpoint(backing, self.saved))
-        assert state_digest(keyspace) == self._digests[self.saved]
+        assert not self._digests[self.saved] or state_digest(keyspace) == self._digests[self.saved]
         return keyspace
 
     def _begin(self, name: str) -> tuple[KeyspaceCheckpoint, Work]:

@@ -1,7 +1,7 @@
 """Reads a checkpoint of a stopped node, even if some of its records are damaged."""
 
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -14,13 +14,11 @@ from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import SnapshotName
 from respkv.steps import Steps, complete
-from respkv.storage.damage import RecordDamaged
-from respkv.storage.records import offset_at, size_at
-from respkv.storage.table import Table, key_in
+from respkv.storage.damage import RecordDamaged, shown_key
+from respkv.storage.table import Table
 from respkv.storage.volume import FileSet, Volume
 
 NAMES_MAX: Final = 20
-NAME_BYTES_MAX: Final = 200
 
 
 @dataclass
@@ -64,9 +62,9 @@ class CheckpointReader:
                     if damage := self._damage_at(db, table, position):
                         loss = self.loss = self.loss or Loss(damage)
                         loss.keys += 1
-                        if len(loss.names) < NAMES_MAX and (key := _spared_key(table, position)):
+                        if len(loss.names) < NAMES_MAX and (key := table.spared_key(position)):
                             where = f" in database {db}" if db else ""
-                            loss.names.append(repr(key[:NAME_BYTES_MAX])[1:] + where)
+                            loss.names.append(shown_key(key) + where)
             return list(first_chunks(keyspace))
 
     def loading(self, backing: Backing) -> Steps[Keyspace]:
@@ -110,14 +108,3 @@ class CheckpointReader:
         except RecordDamaged as error:
             return error.damage
         return self._unloaded.get((db, position))
-
-
-def _spared_key(table: Table, position: int) -> bytes | None:
-    """Return the key of a damaged record, if its hash in the index confirms it."""
-    address = table.address(position)
-    file = table.records.file_at(address)
-    with suppress(OSError, IndexError):
-        key = key_in(file.volume.file(file.name).read_at(offset_at(address), size_at(address)))
-        if table.likely_address(key) == address:
-            return key
-    return None

@@ -34,7 +34,7 @@ _NEWER_VALUE: Final = (
 
 @command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
 def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    value = keyspace.lookup(argv[1])
+    value = keyspace.peek(argv[1], is_access=True)
     if value is None:
         return None
     return payload_of(shift_times(neutral_of(value, keyspace.now_ms), keyspace.clock_offset_ms))

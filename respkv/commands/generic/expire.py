@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, SMALL_INT_MAX, parse_int64
-from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
+from respkv.commands.table import FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import CommandError, InvalidExpireTime, quoted
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
@@ -15,30 +15,43 @@ _LT: Final = 8
 _CONDITIONS: Final = {b"NX": _NX, b"XX": _XX, b"GT": _GT, b"LT": _LT}
 
 
-@command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
+@command(
+    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
+)
 def expire(keyspace: Keyspace, argv: Argv) -> int:
     """Set a TTL in seconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1000, b"expire")
 
 
-@command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
+@command(
+    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
+)
 def pexpire(keyspace: Keyspace, argv: Argv) -> int:
     """Set a TTL in milliseconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1, b"pexpire")
 
 
-@command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
+@command(
+    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
+)
 def expireat(keyspace: Keyspace, argv: Argv) -> int:
     return _expire(keyspace, argv, 0, 1000, b"expireat")
 
 
-@command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
+@command(
+    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
+)
 def pexpireat(keyspace: Keyspace, argv: Argv) -> int:
     return _expire(keyspace, argv, 0, 1, b"pexpireat")
 
 
 @command(
-    arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES
+    arity=2,
+    flags=READONLY | FAST | KEY_ONLY,
+    group="generic",
+    keys=(1, 1, 1),
+    access="RO access",
+    tips=VARIES,
 )
 def ttl(keyspace: Keyspace, argv: Argv) -> int:
     left_ms = _left_ms(keyspace, argv[1])
@@ -46,26 +59,37 @@ def ttl(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(
-    arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES
+    arity=2,
+    flags=READONLY | FAST | KEY_ONLY,
+    group="generic",
+    keys=(1, 1, 1),
+    access="RO access",
+    tips=VARIES,
 )
 def pttl(keyspace: Keyspace, argv: Argv) -> int:
     return _left_ms(keyspace, argv[1])
 
 
-@command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access")
+@command(
+    arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO access"
+)
 def expiretime(keyspace: Keyspace, argv: Argv) -> int:
     deadline_ms = _unix_deadline(keyspace, argv[1])
     return deadline_ms if deadline_ms < 0 else (deadline_ms + 500) // 1000
 
 
-@command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access")
+@command(
+    arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO access"
+)
 def pexpiretime(keyspace: Keyspace, argv: Argv) -> int:
     return _unix_deadline(keyspace, argv[1])
 
 
-@command(arity=2, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
+@command(
+    arity=2, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
+)
 def persist(keyspace: Keyspace, argv: Argv) -> int:
-    if keyspace.lookup(argv[1]) is None or not keyspace.persist(argv[1]):
+    if keyspace.glance(argv[1]) is None or not keyspace.persist(argv[1]):
         return 0
     keyspace.notify(GENERIC, b"persist", argv[1])
     return 1
@@ -103,7 +127,7 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
         raise InvalidExpireTime(name)
     deadline_ms = keyspace.to_log_ms(unix_ms)
     key = argv[1]
-    if keyspace.lookup(key) is None:
+    if keyspace.glance(key) is None:
         return 0
     if conditions and not condition_holds(conditions, keyspace.deadline(key), deadline_ms):
         return 0

@@ -4,7 +4,17 @@ from typing import Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_range
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, EXPANDS, FAST, FREES, READONLY, WRITE, Argv, command
+from respkv.commands.table import (
+    DENYOOM,
+    EXPANDS,
+    FAST,
+    FREES,
+    KEY_ONLY,
+    READONLY,
+    WRITE,
+    Argv,
+    command,
+)
 from respkv.errors import (
     BadSyntax,
     CommandError,
@@ -14,7 +24,7 @@ from respkv.errors import (
 )
 from respkv.keyspace.event_classes import GENERIC, NEW
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import copy_value, type_name
+from respkv.keyspace.types.values import type_name
 from respkv.wire.reply import OK
 
 CLUSTER_COPY_DATABASES: Final = 16  # Redis' default `databases`; higher indexes get a range error
@@ -25,7 +35,7 @@ CLUSTER_COPY_DATABASES: Final = 16  # Redis' default `databases`; higher indexes
 def del_(keyspace: Keyspace, argv: Argv) -> int:
     removed = 0
     for key in argv[1:]:
-        if keyspace.contains(key):
+        if keyspace.holds(key):
             keyspace.delete(key)
             keyspace.notify(GENERIC, b"del", key)
             removed += 1
@@ -38,7 +48,7 @@ def unlink(keyspace: Keyspace, argv: Argv) -> int:
     return del_(keyspace, argv)
 
 
-@command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
+@command(arity=-2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, -1, 1), access="RO",
          tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
 def exists(keyspace: Keyspace, argv: Argv) -> int:
     """Count the keys that exist; a key that is named twice counts twice."""
@@ -49,20 +59,20 @@ def exists(keyspace: Keyspace, argv: Argv) -> int:
     return found
 
 
-@command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
+@command(arity=-2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, -1, 1), access="RO",
          tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
 def touch(keyspace: Keyspace, argv: Argv) -> int:
     """Record an access to each key for LRU and LFU; see `respkv.keyspace.lru_lfu`."""
     found = 0
     for key in argv[1:]:
-        if keyspace.lookup(key) is not None:
+        if keyspace.glance(key) is not None:
             found += 1
     return found
 
 
-@command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO")
 def type_(keyspace: Keyspace, argv: Argv) -> str:
-    value = keyspace.peek(argv[1])
+    value = keyspace.glance(argv[1], False)
     return "none" if value is None else type_name(value)
 
 
@@ -86,14 +96,14 @@ def copy(keyspace: Keyspace, argv: Argv) -> int:
     key, new_key = argv[1], argv[2]
     if db == keyspace.db_index and key == new_key:
         raise SameObject
-    value = keyspace.lookup(key)
+    value = keyspace.peek(key, is_access=True)
     if value is None:
         return 0
     if keyspace.contains_in(db, new_key):
         if not replace:
             return 0
         keyspace.notify(NEW, b"new", new_key, db)  # `store` notifies only if the key is absent
-    keyspace.store(db, new_key, copy_value(value), keyspace.deadline(key))
+    keyspace.copy(key, value, db, new_key)
     keyspace.notify(GENERIC, b"copy_to", new_key, db)
     return 1
 
@@ -114,7 +124,7 @@ def move(keyspace: Keyspace, argv: Argv) -> int:
         raise InvalidDatabase
     if db == keyspace.db_index:
         raise SameObject
-    if keyspace.lookup(key) is None or keyspace.contains_in(db, key):
+    if keyspace.glance(key) is None or keyspace.contains_in(db, key):
         return 0
     keyspace.move(key, db, key)
     keyspace.notify(GENERIC, b"move_from", key)
@@ -128,7 +138,7 @@ def in_cluster(keyspace: Keyspace) -> bool:
 
 
 def _rename(keyspace: Keyspace, key: bytes, new_key: bytes, replace: bool) -> bool:
-    if keyspace.lookup(key) is None:
+    if keyspace.glance(key) is None:
         raise NoSuchKey
     if key == new_key:
         return replace

@@ -4,12 +4,12 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.introspection.help import declare_help
-from respkv.commands.table import READONLY, VARIES, Argv, command, container
+from respkv.commands.table import KEY_ONLY, READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.memory_estimate import DEADLINE_BYTES, memory_of
-from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.values import Container, Unloaded, Value, type_name
 
 EMBEDDED_BYTES_MAX: Final = 44
 SHARED_INTEGERS: Final = 10_000
@@ -21,14 +21,18 @@ container("OBJECT", group="generic")
 @command(name="OBJECT|ENCODING", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
          access="RO", tips=VARIES)  # fmt: skip
 def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    value = keyspace.peek(argv[2])
+    value = keyspace.glance(argv[2], False)
+    if isinstance(value, Unloaded):
+        if type_name(value) == "string" and len(value) > EMBEDDED_BYTES_MAX:
+            return b"raw"
+        value = keyspace.database.peek(argv[2])
     return None if value is None else encoding_of(value, keyspace.node.limits)
 
 
-@command(name="OBJECT|FREQ", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1), access="RO",
+@command(name="OBJECT|FREQ", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1), access="RO",
          tips=VARIES)  # fmt: skip
 def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
-    if keyspace.peek(argv[2]) is None:
+    if not keyspace.contains(argv[2]):
         return None
     frequency = keyspace.frequency(argv[2])
     if frequency < 0:
@@ -40,11 +44,11 @@ def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
     return frequency
 
 
-@command(name="OBJECT|IDLETIME", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
+@command(name="OBJECT|IDLETIME", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
          access="RO", tips=VARIES)  # fmt: skip
 def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
     """Return the idle time in seconds. Without an LRU policy, the first call starts tracking."""
-    if keyspace.peek(argv[2]) is None:
+    if not keyspace.contains(argv[2]):
         return None
     if keyspace.frequency(argv[2]) >= 0:
         raise CommandError(
@@ -55,10 +59,10 @@ def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
     return keyspace.idle_ms(argv[2]) // 1000
 
 
-@command(name="OBJECT|REFCOUNT", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
+@command(name="OBJECT|REFCOUNT", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
          access="RO", tips=VARIES)  # fmt: skip
 def object_refcount(keyspace: Keyspace, argv: Argv) -> int | None:
-    value = keyspace.peek(argv[2])
+    value = keyspace.glance(argv[2], False)
     if value is None:
         return None
     if isinstance(value, bytes):
@@ -87,7 +91,14 @@ def encoding_of(value: Value, limits: Limits) -> bytes:
 container("MEMORY", group="server")
 
 
-@command(name="MEMORY|USAGE", arity=-3, flags=READONLY, group="server", keys=(2, 2, 1), access="RO")
+@command(
+    name="MEMORY|USAGE",
+    arity=-3,
+    flags=READONLY | KEY_ONLY,
+    group="server",
+    keys=(2, 2, 1),
+    access="RO",
+)
 def memory_usage(keyspace: Keyspace, argv: Argv) -> int | None:
     """Return a key's estimated size. Values track their own size, so SAMPLES is ignored."""
     position = 3
@@ -97,7 +108,7 @@ def memory_usage(keyspace: Keyspace, argv: Argv) -> int | None:
         if parse_int64(argv[position + 1]) < 0:
             raise BadSyntax
         position += 2
-    value = keyspace.peek(argv[2])
+    value = keyspace.glance(argv[2], False)
     if value is None:
         return None
     has_deadline = keyspace.deadline(argv[2]) is not None

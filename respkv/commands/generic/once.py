@@ -5,6 +5,7 @@ from typing import Final
 from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
+from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     FAST,
@@ -21,6 +22,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, InvariantViolation, NoScript
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
+from respkv.storage.damage import RecordLost
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
 
@@ -58,6 +60,10 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
         reply = called.handler(keyspace, call)
     except CommandError as error:
         reply = error.with_traceback(None)
+    except RecordLost as loss:
+        if is_logged:
+            spread_loss(keyspace, call)
+        reply = lost_error(loss)
     if is_error(reply):
         is_marked = called.flags & SCRIPT != 0 and argv[1].endswith(MARKED_ID_SUFFIX)
         if isinstance(reply, NoScript):

@@ -145,5 +145,5 @@ def _any_key(walk: KeyWalk) -> Steps[bytes | None]:
 
 
 def _type_at(keyspace: Keyspace, key: bytes) -> str:
-    value = keyspace.peek(key)
+    value = None if keyspace.database.loss_of(key) else keyspace.glance(key, False)
     return "" if value is None else type_name(value).lower()

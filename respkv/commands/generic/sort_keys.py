@@ -147,7 +147,9 @@ class Pattern:
             return element
         if self.is_fixed:
             return None
-        value = keyspace.lookup(self.prefix + element + self.suffix)
+        key = self.prefix + element + self.suffix
+        # While an entry is applied, `lookup` would keep every value in the cache, and rewrite it.
+        value = keyspace.peek(key, True) if keyspace.context.applying else keyspace.lookup(key)
         if self.field is not None:
             if not isinstance(value, (Hash, PackedHash)):
                 return None

@@ -102,7 +102,7 @@ class Lookups:
     def _is_source_unchanged(self) -> bool:
         key, counter = self._source
         with ReadContext(self._keyspace, self._db):
-            exists = self._keyspace.peek(key) is not None  # expiry is a change too
+            exists = self._keyspace.contains(key)  # expiry is a change too
         return exists and self._keyspace.counter(self._db, key) == counter
 
     def _first_round(self, number: int, pattern: Pattern) -> Steps[None]:

@@ -3,13 +3,23 @@
 from functools import partial
 from typing import cast
 
-from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, parse_int64
+from respkv.commands.arguments import INT64_MAX, INT64_MIN, glance_at, int64_or_none, parse_int64
 from respkv.commands.common import long_double
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.hashes.live import live_picks, live_reply
-from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, VARIES, WRITE, Argv, command
+from respkv.commands.table import (
+    DENYOOM,
+    FAST,
+    KEY_ONLY,
+    READONLY,
+    UNORDERED,
+    VARIES,
+    WRITE,
+    Argv,
+    command,
+)
 from respkv.errors import BadSyntax, CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
@@ -69,9 +79,9 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
     return removed
 
 
-@command(arity=2, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="hash", keys=(1, 1, 1), access="RO")
 def hlen(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = lookup_any_hash(keyspace, argv[1])
+    hash_ = glance_at(keyspace, argv[1], "hash")
     if isinstance(hash_, Hash) and hash_.deadlines is not None:
         return len(hash_) - hash_.count_expired(keyspace.now_ms)
     return 0 if hash_ is None else len(hash_)

@@ -119,7 +119,7 @@ def _merged(keyspace: Keyspace, keys: list[bytes]) -> int | bytes:
     sparse = bytearray(REGISTERS)
     has_sparse = False
     for key in keys:
-        hll = lookup_hll(keyspace, key)
+        hll = lookup_hll(keyspace, key, is_source=True)
         if hll is None:
             continue
         if hll[4] == DENSE:

@@ -24,13 +24,13 @@ EMPTY: Final = b"HYLL\x01" + bytes(11) + b"\x7f\xff"
 OUT_OF_DATE: Final = 0x80  # in the last byte of the cached count
 
 
-def lookup_hll(keyspace: Keyspace, key: bytes) -> bytes | bytearray | None:
-    """Return the HyperLogLog at `key`, or None if the key does not exist.
+def lookup_hll(keyspace: Keyspace, key: bytes, is_source: bool = False) -> bytes | bytearray | None:
+    """Return the HyperLogLog at `key`, or None if the key does not exist. See `lookup_string`.
 
     Raises:
         CommandError: the key holds another type, or a string that is not a HyperLogLog.
     """
-    value = lookup_string(keyspace, key)
+    value = lookup_string(keyspace, key, is_source)
     if value is None:
         return None
     if len(value) < HEADER_BYTES or value[:4] != b"HYLL" or value[4] > SPARSE:

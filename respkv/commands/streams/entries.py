@@ -2,22 +2,26 @@
 
 from typing import Final
 
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import glance_at, parse_int64
 from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
 from respkv.commands.streams.incremental import snapshot_if_long
 from respkv.commands.streams.lookup import check_no_gap, existing_stream, lookup_stream
-from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Entry
+from respkv.keyspace.types.values import Unloaded
 from respkv.wire.reply import NULL_ARRAY, OK, Reply
 
 ALL: Final = 1 << 62  # a count that no stream reaches
 
 
-@command(arity=2, flags=READONLY | FAST, group="stream", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="stream", keys=(1, 1, 1), access="RO")
 def xlen(keyspace: Keyspace, argv: Argv) -> int:
+    known = None if keyspace.has_feed else keyspace.database.glance(argv[1])
+    if isinstance(known, Unloaded) and known.length >= 0:
+        return len(glance_at(keyspace, argv[1], "stream") or b"")
     stream = lookup_stream(keyspace, argv[1])
     return 0 if stream is None else len(stream)
 

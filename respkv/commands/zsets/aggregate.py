@@ -2,19 +2,20 @@
 
 from array import array
 from collections.abc import Callable
+from functools import partial
 from itertools import islice
 from math import copysign, isnan
 from typing import Final
 
 from respkv.commands.arguments import parse_int64, parse_natural
+from respkv.commands.common.operands import Operand, operands_at
 from respkv.commands.common.scores import parse_score
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import Argv
-from respkv.errors import BadSyntax, CommandError, NotAFloat, WrongType
+from respkv.errors import BadSyntax, CommandError, NotAFloat
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.indexed_set import IndexedSet
 from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.values import Value
 from respkv.keyspace.types.zset import ZSet
 
 EXACT_MAX: Final = float(1 << 53)  # integers up to this magnitude add without rounding
@@ -36,9 +37,9 @@ class Operation:
         options = position + 1 + keys_count
         if options > len(argv):
             raise BadSyntax
-        self.sources: list[Source] = [
-            source_of(keyspace.lookup_unpacked(key)) for key in argv[position + 1 : options]
-        ]
+        operands = operands_at(keyspace, argv[position + 1 : options], ("zset", "set"))
+        self.sources: list[Source] = [Source(operand) for operand in operands]
+        self.is_in_memory = not any([operand.is_on_disk() for operand in operands])
         self.aggregate: Callable[[float, float], float] = _sum
         self.adds: bool = True
         self.with_scores: bool = False
@@ -47,14 +48,15 @@ class Operation:
         self._parse(keyspace, argv, options)
         if self._ignores_scores:
             for source in self.sources:
-                source.scores = None
+                source.ignores_scores = True
 
     def union(self) -> dict[bytes, float]:
         """Return the union of all sources, as member -> aggregated score."""
         aggregate = self.aggregate
         result: dict[bytes, float] = {}
         for source in self.smallest_first():
-            entries = zip(source.members.items, source.weighted_all(), strict=True)
+            loaded = source.load()
+            entries = zip(loaded.members.items, loaded.weighted_all(), strict=True)
             times = source.times
             if times > 1:
                 for member, score in entries:
@@ -73,51 +75,50 @@ class Operation:
         return result
 
     def intersection(self) -> dict[bytes, float]:
-        """Return the intersection of all sources, stopping at `limit` members if that is set."""
-        aggregate = self.aggregate
+        """Return the intersection of all sources."""
         smallest, *others = self.smallest_first()
-        result: dict[bytes, float] = {}
-        for position, member in enumerate(smallest.members.items):
-            score = smallest.weighted(position)
-            if isnan(score):
-                score = 0.0
-            if smallest.times > 1:
-                score = add_times(score, smallest.weighted(position), smallest.times - 1)
-            for source in others:
-                other = source.members.positions.get(member, -1)
-                if other < 0:
-                    break
-                if source.times > 1:
-                    score = add_times(score, source.weighted(other), source.times)
-                else:
-                    score = aggregate(score, source.weighted(other))
-            else:
-                result[member] = score
-                if len(result) == self.limit:
-                    break
+        first = smallest.load()
+        result = dict(zip(first.members.items, first.weighted_all(), strict=True))
+        if smallest.times > 1:
+            for position, member in enumerate(first.members.items):
+                result[member] = add_times(
+                    result[member], first.weighted(position), smallest.times - 1
+                )
+        for source in others:
+            if not result:
+                break
+            loaded = source.load()
+            positions, weighted = loaded.members.positions, loaded.weighted
+            aggregate = (
+                partial(add_times, times=source.times) if source.times > 1 else self.aggregate
+            )
+            result = {
+                member: aggregate(score, weighted(positions[member]))
+                for member, score in result.items()
+                if member in positions
+            }
         return result
 
     def intersection_size(self) -> int:
         """Count the members that are in all sources, up to `limit` if that is set."""
         smallest, *others = self.smallest_first(together=True)
-        if len(others) > FILTERS_MAX:
-            return len(self.intersection())
-        common = iter(smallest.members.items)
+        common = iter(smallest.load().members.items)
         for source in others:
-            common = filter(source.members.positions.__contains__, common)
+            common = filter(source.load().members.positions.__contains__, common)
+            if len(others) > FILTERS_MAX or not self.is_in_memory:
+                common = iter(list(common))
         return len(list(islice(common, self.limit or None)))
 
     def difference(self) -> dict[bytes, float]:
         """Return the members of the first source that are in no other source."""
-        first, *others = self.first_and_others()
-        result: dict[bytes, float] = {}
-        for position, member in enumerate(first.members.items):
-            for source in others:
-                if member in source.members.positions:
-                    break
-            else:
-                result[member] = first.weighted(position)
-        return result
+        minuend, *others = self.first_and_others()
+        first = minuend.load()
+        left = first.members.items
+        for source in others:
+            if left:
+                positions = source.load().members.positions
+                left = [member for member in left if member not in positions]
+        return {member: first.weighted(first.members.positions[member]) for member in left}
 
     def sizes(self) -> list[int]:
         """Return the cardinality of each source."""
@@ -133,7 +134,7 @@ class Operation:
         merged: list[Source] = []
         known: dict[tuple[int, float, float], Source] = {}
         for source in sorted(self.sources, key=_size):
-            identity = (id(source.members), source.weight, copysign(1.0, source.weight))
+            identity = (id(source.operand), source.weight, copysign(1.0, source.weight))
             same = known.get(identity)
             if same is None or (self.adds and not together and merged[-1] is not same):
                 known[identity] = source
@@ -144,7 +145,7 @@ class Operation:
 
     def first_and_others(self) -> list["Source"]:
         """Return the first source, followed by the other sources without repeats."""
-        others = {id(source.members): source for source in self.sources[1:]}
+        others = {id(source.operand): source for source in self.sources[1:]}
         return [self.sources[0], *others.values()]
 
     def _parse(self, keyspace: Keyspace, argv: Argv, position: int) -> None:
@@ -180,13 +181,31 @@ class Operation:
 
 
 class Source:
-    """One input: `scores[i]` is the score of `members.items[i]`; plain set members score 1."""
+    """One input with its options."""
 
-    def __init__(self, members: IndexedSet, scores: "array[float] | None") -> None:
-        self.members = members
-        self.scores = scores
+    def __init__(self, operand: Operand) -> None:
+        self.operand = operand
         self.weight: float = 1.0
         self.times: int = 1
+        self.ignores_scores = False
+
+    def load(self) -> "Entries":
+        """Return its members and scores; see `Operand.load`."""
+        value = self.operand.load()
+        if isinstance(value, ZSet):
+            return Entries(
+                value.members, None if self.ignores_scores else value.scores, self.weight
+            )
+        return Entries(value.members if isinstance(value, Set) else IndexedSet(), None, self.weight)
+
+
+class Entries:
+    """`scores[i]` is the score of `members.items[i]`; plain set members score 1."""
+
+    def __init__(self, members: IndexedSet, scores: "array[float] | None", weight: float) -> None:
+        self.members = members
+        self.scores = scores
+        self.weight = weight
 
     def weighted_all(self) -> list[float]:
         """Return the weighted scores of all members, with NaN replaced by 0."""
@@ -202,23 +221,8 @@ class Source:
         return self.weight if self.scores is None else self.weight * self.scores[position]
 
 
-def source_of(value: Value | None) -> Source:
-    """Wrap a key's value as a source; a missing key is an empty source.
-
-    Raises:
-        WrongType: the value is neither a sorted set nor a set.
-    """
-    if value is None:
-        return Source(IndexedSet(), None)
-    if isinstance(value, ZSet):
-        return Source(value.members, value.scores)
-    if isinstance(value, Set):
-        return Source(value.members, None)
-    raise WrongType
-
-
 def _size(source: Source) -> int:
-    return len(source.members.items)
+    return source.operand.size
 
 
 def _sum(one: float, other: float) -> float:

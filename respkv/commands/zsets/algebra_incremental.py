@@ -1,4 +1,7 @@
-"""Incremental ZUNION, ZINTER, ZINTERCARD and ZDIFF of large inputs, on copies of their members."""
+"""Incremental ZUNION, ZINTER, ZINTERCARD and ZDIFF of large inputs, on copies of their members.
+
+Inputs that do not fit into the cache together are not copied, and their reply is computed at once.
+"""
 
 from collections.abc import Callable, Sequence
 from math import isnan
@@ -124,8 +127,9 @@ class SourceCopy:
         self.times: int = 1
         if source is not None:
             self.times = source.times
-            self.members = source.members.items.copy()
-            self.scores = [] if source.scores is None else source.scores[:]
+            entries = source.load()
+            self.members = entries.members.items.copy()
+            self.scores = [] if entries.scores is None else entries.scores[:]
             self.weight = source.weight
 
     def chunk(self, start: int, zero_for_nan: bool) -> list[tuple[bytes, float]]:
@@ -164,7 +168,7 @@ class ShardedScores:
 
 def incremental_union(operation: Operation) -> SteppedReply | None:
     """Return an incremental ZUNION reply, or None if the inputs are small."""
-    if sum(operation.sizes()) < LONG_ITEMS:
+    if sum(operation.sizes()) < LONG_ITEMS or not operation.is_in_memory:
         return None
     work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_reply(work, work.union(), operation.with_scores), work.held)
@@ -172,7 +176,7 @@ def incremental_union(operation: Operation) -> SteppedReply | None:
 
 def incremental_intersection(operation: Operation) -> SteppedReply | None:
     """Return an incremental ZINTER reply, or None if any input is small."""
-    if min(operation.sizes()) < LONG_ITEMS:
+    if min(operation.sizes()) < LONG_ITEMS or not operation.is_in_memory:
         return None
     work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_reply(work, work.intersection(), operation.with_scores), work.held)
@@ -181,7 +185,7 @@ def incremental_intersection(operation: Operation) -> SteppedReply | None:
 def incremental_count(operation: Operation) -> SteppedReply | None:
     """Return an incremental ZINTERCARD reply, or None if any input or the limit is small."""
     limit = operation.limit
-    if min(*operation.sizes(), limit or LONG_ITEMS) < LONG_ITEMS:
+    if min(*operation.sizes(), limit or LONG_ITEMS) < LONG_ITEMS or not operation.is_in_memory:
         return None
     work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_count(work, limit), work.held)
@@ -189,7 +193,7 @@ def incremental_count(operation: Operation) -> SteppedReply | None:
 
 def incremental_difference(operation: Operation) -> SteppedReply | None:
     """Return an incremental ZDIFF reply, or None if the first input is small."""
-    if operation.sizes()[0] < LONG_ITEMS:
+    if operation.sizes()[0] < LONG_ITEMS or not operation.is_in_memory:
         return None
     work = IncrementalOperation(operation.first_and_others(), operation.aggregate)
     return SteppedReply(_reply(work, work.difference(), operation.with_scores), work.held)

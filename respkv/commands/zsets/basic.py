@@ -3,11 +3,12 @@
 from math import isnan
 from typing import Final, cast
 
+from respkv.commands.arguments import glance_at
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
 from respkv.commands.common.semantics import accepts_newer_option
-from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
@@ -71,9 +72,9 @@ def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
     return [zset.score(member) for member in argv[2:]]
 
 
-@command(arity=2, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="sorted-set", keys=(1, 1, 1), access="RO")
 def zcard(keyspace: Keyspace, argv: Argv) -> int:
-    zset = lookup_any_zset(keyspace, argv[1])
+    zset = glance_at(keyspace, argv[1], "zset")
     return 0 if zset is None else len(zset)
 
 

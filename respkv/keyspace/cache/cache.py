@@ -5,7 +5,9 @@ happens when it is evicted or at a checkpoint. A value that was dirty when the r
 began is *pending*: it is written before it changes again, or moves to another position.
 
 Once the cache is full, a short string *bypasses* it unless it was missed recently: caching a key and
-evicting another costs more than reading or writing its record.
+evicting another costs more than reading or writing its record. So does any key of which a command
+needs only the head. A bypassing `CachedKey` is valid until the next removal. It can be read, get or
+lose a deadline, and be passed to `overwrite` and `remove`.
 """
 
 from typing import Final
@@ -27,14 +29,17 @@ from respkv.keyspace.cache.value_records import (
     needs_attachment,
     needs_pinning,
     needs_preloading,
+    unloaded,
     weight_of,
 )
 from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
-from respkv.keyspace.types.values import Value
+from respkv.keyspace.types.values import Unloaded, Value
+from respkv.log.damage import LogDamaged
 from respkv.storage.checkpoint import Checkpoint
-from respkv.storage.records import size_at
+from respkv.storage.damage import RecordLost
+from respkv.storage.records import SMALL_BYTES_MAX, Fetched, size_at
 from respkv.storage.table import Table, key_in, payload_in
 
 CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two dicts
@@ -46,6 +51,7 @@ MISSED_BITS: Final = 16  # this many recent misses are remembered, as a power of
 MISSED_MASK: Final = (1 << MISSED_BITS) - 1
 ADMITTED_ONE_IN: Final = 64  # of the others, so that a larger working set gets in too
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
+RECORD_BYTES: Final = 6  # of a record with a short key, besides that and the payload
 WRITE_COST: Final = 512  # of one record, in bytes of payload
 _NONE_SHARED: Final[list[bytes]] = []
 
@@ -70,6 +76,24 @@ class CachedKey:
         self.stored_size = 0  # by its record's weight
         self.slot = BYPASSING  # in one of the cache's two lists
 
+    def loss(self) -> RecordLost | None:
+        """Return the error for reading the value, if it is lost."""
+        loss = self.value.loss if isinstance(self.value, Unloaded) else None
+        return loss if isinstance(loss, RecordLost) else None
+
+    def has_name(self) -> bool:
+        """Return False for a key from `head_at` whose name is lost too; `key` is empty then."""
+        loss = self.loss()
+        return loss is None or loss.key is not None
+
+
+def _is_cheap(record: Fetched) -> bool:
+    """Return whether a record is short, and its payload needs no decoding."""
+    kind = record.data[0]
+    return (
+        record.is_whole() and record.size <= SMALL_BYTES_MAX and (kind == STRING or kind >= PACKED)
+    )
+
 
 class CacheBudget:
     """Bounds the values that can be evicted, with one CLOCK hand that passes all caches in turn."""
@@ -91,14 +115,20 @@ class CacheBudget:
         """Note a miss of the key with this number, and return whether to cache it."""
         if self.used_bytes < self.limit_bytes - (self.limit_bytes >> 6):
             return True
+        if self.was_missed(number):
+            return True
+        self._bypasses += 1
+        return self._bypasses % ADMITTED_ONE_IN == 0
+
+    def was_missed(self, number: int) -> bool:
+        """Note a miss of the key with this number, and return whether it had one recently."""
         if not self._missed:
             self._missed = bytearray(MISSED_MASK + 1)
         tag = (number >> MISSED_BITS) % 255 + 1
         if self._missed[number & MISSED_MASK] == tag:
             return True
         self._missed[number & MISSED_MASK] = tag
-        self._bypasses += 1
-        return self._bypasses % ADMITTED_ONE_IN == 0
+        return False
 
     def trim(self) -> None:
         """Evict down to the limit. No running handler may be about to change a value it holds."""
@@ -177,49 +207,72 @@ class Cache:
     def find(self, key: bytes) -> CachedKey | None:
         """Return a key, which is cached from now on; None if it is not stored."""
         cached = self.by_key.get(key)
-        return self.load(key, -1) if cached is None else cached
+        return self.load(key, 0, False) if cached is None else cached
 
-    def load(self, key: bytes, now_ms: int) -> CachedKey | None:
-        """Like `find`, for a key that is not cached.
-
-        Unless `now_ms` is -1, a string that has not expired by then may be `BYPASSING`. It can only be
-        read, get or lose a deadline, and be passed to `write_through`.
-        """
+    def load(self, key: bytes, now_ms: int, may_bypass: bool) -> CachedKey | None:
+        """Like `find`, for a key that is not cached. A lost key that has expired is no error."""
         if self.is_complete():
             return None
-        sample = self.budget.sample
-        if sample is not None:
-            sample.begin_lookup()
-        position, body = self.table.find(key)
-        if position < 0:
+        try:
+            record = self.table.find(key)
+        except RecordLost as loss:
+            if 0 <= self._deadlines.at(loss.position) < now_ms:
+                return self._lost_key(loss)
+            raise
+        if record is None:
             return None
-        self.budget.misses += 1
-        if sample is not None:
-            sample.note_miss(self._first_number + position, key, body)
-        if now_ms >= 0 and body[0] == STRING and self._bypasses(position, len(body)):
-            payload = payload_in(body)
-            cached = CachedKey(key, payload, position)
-            cached.stored_size = len(key) + len(payload)
-            if self._deadlines.count:
-                cached.deadline_ms = self._deadlines.at(position)
-            if not 0 <= cached.deadline_ms < now_ms:
-                return cached
-        return self._admit_record(key, position, body)
+        self._count_miss(key, record)
+        if may_bypass and record.data[0] == STRING and self._bypasses(record.position, record.size):
+            return self._uncached(key, record)
+        return self._admit_record(key, record.position, record.data)
 
-    def find_at(self, position: int) -> CachedKey:
-        """Like `find`, by position."""
+    def load_head(self, key: bytes, is_lookup: bool, may_admit: bool) -> CachedKey | None:
+        """Like `load`, but a value that is large, lost or costly to build is `Unloaded`."""
+        if self.is_complete():
+            return None
+        try:
+            record = self.table.find(key, False)
+        except RecordLost as loss:
+            return self._lost_key(loss)
+        if record is None:
+            return None
+        if is_lookup:
+            self._count_miss(key, record)
+        if may_admit and _is_cheap(record) and not self._bypasses(record.position, record.size):
+            return self._admit_record(key, record.position, record.data)
+        return self._uncached(key, record)
+
+    def head(self, key: bytes) -> CachedKey | None:
+        """Like `load_head`, for any key. This and the methods below leave the cache as it is."""
+        cached = self.by_key.get(key)
+        return self.load_head(key, False, False) if cached is None else cached
+
+    def head_at(self, position: int) -> CachedKey:
+        """Like `head`, by position. See `CachedKey.has_name`."""
         cached = self.by_position.get(position)
         if cached is not None:
             return cached
-        body = self.table.read(position)
-        return self._admit_record(key_in(body), position, body)
+        try:
+            record = self.table.read_head(position)
+        except RecordLost as loss:
+            return self._lost_key(loss)
+        return self._uncached(key_in(record.data), record)
 
     def position_of(self, key: bytes) -> int:
-        """Return the position of a key, or -1. This and the next three leave the cache as it is."""
+        """Return the position of a key, or -1."""
+        cached = self.head(key)
+        return -1 if cached is None else cached.position
+
+    def disk_bytes(self, key: bytes) -> int:
+        """Return the size of the new record or attachment that a change of a clean key needs."""
         cached = self.by_key.get(key)
-        if cached is not None:
-            return cached.position
-        return -1 if self.is_complete() else self.table.find(key)[0]
+        if cached is None:
+            return 0 if self.is_complete() else size_at(self.table.likely_address(key))
+        if cached.dirty_in != CLEAN:
+            return 0
+        return (
+            cached.size if key in self._attached else size_at(self.table.address(cached.position))
+        )
 
     def rewrite_bytes(self, key: bytes) -> int:
         """Estimate how much more eviction must write if a key changes; this reads no record."""
@@ -228,10 +281,15 @@ class Cache:
             return 0 if self.is_complete() else size_at(self.table.likely_address(key))
         return cached.size if cached.dirty_in == CLEAN and not cached.is_pinned else 0
 
-    def key_at(self, position: int) -> bytes:
-        """Return the key at a position."""
+    def key_at(self, position: int) -> bytes | None:
+        """Return the key at a position; None if its name is lost."""
         cached = self.by_position.get(position)
-        return key_in(self.table.read(position)) if cached is None else cached.key
+        if cached is not None:
+            return cached.key
+        try:
+            return key_in(self.table.read_head(position).data)
+        except RecordLost as loss:
+            return loss.key
 
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position."""
@@ -244,37 +302,90 @@ class Cache:
     def _bypasses(self, position: int, size: int) -> bool:
         return size <= BYPASSING_BYTES_MAX and not self.budget.admits(self._first_number + position)
 
+    def _count_miss(self, key: bytes, record: Fetched) -> None:
+        self.budget.misses += 1
+        if self.budget.sample is not None and record.is_whole():
+            self.budget.sample.note_miss(self._first_number + record.position, key, record)
+
+    def _uncached(self, key: bytes, record: Fetched) -> CachedKey:
+        kind, payload = record.data[0], payload_in(record.data)
+        value: Value
+        if record.is_whole() and (kind == STRING or kind >= PACKED):
+            value, weight = decode(kind, payload, _NONE_SHARED), weight_of(kind, payload)
+        else:
+            value = unloaded(kind, payload, record.size - len(record.data) + len(payload))
+            weight = value.weight
+        return self._bypassing(key, value, record.position, weight)
+
+    def _lost_key(self, loss: RecordLost) -> CachedKey:
+        """Its weight is unknown. That of a string is the least that a record of its size has."""
+        key = loss.key or b""
+        weight = max(size_at(self.table.address(loss.position)) - len(key) - RECORD_BYTES, 0)
+        value = Unloaded("", -1, weight, RecordLost(loss.damage, loss.key, loss.position))
+        return self._bypassing(key, value, loss.position, weight)
+
+    def _bypassing(self, key: bytes, value: Value, position: int, weight: int) -> CachedKey:
+        cached = CachedKey(key, value, position)
+        cached.stored_size = len(key) + weight
+        if self._deadlines.count:
+            cached.deadline_ms = self._deadlines.at(position)
+        return cached
+
     def _admit_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
         payload = payload_in(body)
         value = decode(body[0], payload, _NONE_SHARED)
         return self._admit_stored(key, value, position, weight_of(body[0], payload))
 
     def _admit_stored(self, key: bytes, value: Value, position: int, weight: int) -> CachedKey:
-        cached = self._admit(key, value, position)
-        cached.stored_size = len(key) + weight
+        cached = self._bypassing(key, value, position, weight)
         self._cold_bytes -= cached.stored_size
-        if self._deadlines.count:
-            cached.deadline_ms = self._deadlines.at(position)
+        size = memory_size(value)
+        # One pass over many large collections pins none of them.
+        cached.is_pinned = needs_pinning(value, size) and (
+            needs_preloading(value, size) or self.budget.was_missed(self._first_number + position)
+        )
+        self._admit(cached, size)
         return cached
 
     # --- changing ----------------------------------------------------------------------------
 
     def add(self, key: bytes, value: Value) -> CachedKey:
         """Append a new key, which may be `BYPASSING`."""
-        position = self.table.append()
-        if isinstance(value, bytes) and self._bypasses(position, len(value)):
-            cached = CachedKey(key, value, position)
-            self.write_through(cached, value)
-            return cached
-        cached = self._admit(key, value, position)
-        cached.dirty_in = self.epoch
-        self.dirty_count += 1
+        cached = CachedKey(key, value, self.table.append())
+        self.overwrite(cached, value)
         return cached
 
-    def write_through(self, bypassing: CachedKey, string: bytes) -> None:
-        """Give a key that is not cached a string of at most `BYPASSING_BYTES_MAX`."""
-        self.table.write(bypassing.position, bypassing.key, STRING, string, False)
-        self.add_stored(len(bypassing.key) + len(string) - bypassing.stored_size)
+    def overwrite(self, cached: CachedKey, value: Value) -> None:
+        """Give a `BYPASSING` key a value, with which it may be cached."""
+        if self.table.lost:
+            self._forget_loss(cached)
+        cached.value = value
+        if isinstance(value, bytes) and self._bypasses(cached.position, len(value)):
+            self.table.write(cached.position, cached.key, STRING, value, False)
+            self.add_stored(len(cached.key) + len(value) - cached.stored_size)
+            return
+        size = memory_size(value)
+        cached.is_pinned, cached.dirty_in = needs_pinning(value, size), self.epoch
+        self.dirty_count += 1
+        self._cold_bytes -= cached.stored_size
+        self._admit(cached, size)
+
+    def unload(self, key: bytes) -> None:
+        """Evict a key now, even a pinned one, if it is cached and a record can hold its value."""
+        cached = self.by_key.get(key)
+        if cached is not None and not needs_preloading(cached.value, memory_size(cached.value)):
+            if cached.dirty_in != CLEAN:
+                self._write(cached)
+            self._evict(cached)
+
+    def make_unknown(self, key: bytes) -> None:
+        """Turn a key with an empty string into a lost one."""
+        self.unload(key)
+        self.table.write_unknown(self.position_of(key), key)
+
+    def _forget_loss(self, cached: CachedKey) -> None:
+        self.table.forget_loss(cached.position)
+        self._attached.pop(cached.key, None)
 
     def add_cold(self, key: bytes, value: Value) -> bool:
         """Append a new key without caching it, if that is possible; return whether it was."""
@@ -319,11 +430,16 @@ class Cache:
 
     def remove(self, cached: CachedKey) -> None:
         """Remove a key; the last key takes its position."""
-        if cached.dirty_in != self.epoch:
-            self.will_change(cached)
-        self.dirty_count -= 1
+        if cached.slot == BYPASSING:
+            self._cold_bytes -= cached.stored_size
+            if self.table.lost:
+                self._forget_loss(cached)
+        else:
+            if cached.dirty_in != self.epoch:
+                self.will_change(cached)
+            self.dirty_count -= 1
+            self._forget(cached)
         self.stored_bytes -= cached.stored_size
-        self._forget(cached)
         last = self.table.count - 1
         moved = None if cached.position == last else self.by_position.get(last)
         if moved is not None:
@@ -335,17 +451,19 @@ class Cache:
 
     # --- admission and eviction --------------------------------------------------------------
 
-    def _admit(self, key: bytes, value: Value, position: int) -> CachedKey:
-        cached = CachedKey(key, value, position)
-        size = memory_size(value)
-        cached.size, cached.is_pinned = len(key) + size, needs_pinning(value, size)
-        self.by_key[key] = self.by_position[position] = cached
+    def _admit(self, cached: CachedKey, value_size: int) -> None:
+        cached.size = len(cached.key) + value_size
+        self.by_key[cached.key] = self.by_position[cached.position] = cached
         self._list(cached)
         if not self._is_in_budget and self.budget.limit_bytes != UNLIMITED:
             self._is_in_budget = True
             self.budget.caches.append(self)
             self._first_number = 1_000_003 * len(self.budget.caches)
-        return cached
+
+    def _evict(self, cached: CachedKey) -> None:
+        self._cold_bytes += cached.stored_size
+        self.budget.is_partial = True
+        self._forget(cached)
 
     def _forget(self, cached: CachedKey) -> None:
         del self.by_key[cached.key]
@@ -393,9 +511,7 @@ class Cache:
                 elif cached.size > LARGE_BYTES and budget.postpones(cached.value):
                     continue
                 self._write(cached)
-            self._cold_bytes += cached.stored_size
-            budget.is_partial = True
-            self._forget(cached)
+            self._evict(cached)
         return True
 
     def _write(self, cached: CachedKey) -> None:
@@ -440,7 +556,8 @@ class Cache:
         self._next_pending = self._dumped_elements = 0
         for key, name in self._attached.items():
             checkpoint.keep(name)
-            self._note_string(self.by_key[key].value, name)
+            if key in self.by_key:  # otherwise it is lost
+                self._note_string(self.by_key[key].value, name)
 
     def write_pending(self, cost_max: int) -> None:
         """Write some of the pending values. Passes repeat, because keys move in the lists."""
@@ -474,7 +591,12 @@ class Cache:
             return self._admit_record(key_in(body), position, body)
         key, payload = key_in(body), payload_in(body)
         name = self._attached[key] = payload[WEIGHT_BYTES:].decode()
-        value = attachments.load(name)
+        try:
+            value = attachments.load(name)
+        except LogDamaged as damage:
+            if self.table.accepts_loss(position, damage):
+                raise RecordLost(damage, key, position) from None
+            raise
         cached = self._admit_stored(key, value, position, weight_of(ATTACHED, payload))
         if not cached.is_pinned:  # it takes less memory now, so it gets a record before eviction
             self.will_change(cached)
@@ -495,9 +617,10 @@ class Cache:
         return list(self._attached.values())
 
     def rewrite_attached(self) -> None:
-        """Make the next checkpoint keep none of the attachments."""
+        """Make the next checkpoint keep none of the attachments, except those of lost values."""
         for key in list(self._attached):
-            self.will_change(self.by_key[key])
+            if key in self.by_key:
+                self.will_change(self.by_key[key])
 
     def _write_if_pending(self, cached: CachedKey) -> None:
         if self.pending_count and cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:

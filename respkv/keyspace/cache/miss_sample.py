@@ -9,19 +9,22 @@ with room for that many more keys would have had the key. Hits are never seen.
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
+from mypy_extensions import i64
+
 from respkv.keyspace.cache.value_records import decode, weight_of
+from respkv.storage.records import Fetched
 from respkv.storage.table import payload_in
 
 KEYS_MAX: Final = 8_192  # about 1 MB; beyond this, the sampling rate is halved
 DISTANCES_MAX: Final = 2_000
 FIRST_ONE_IN: Final = 16
 TIMED_ONE_IN: Final = 127  # a prime, so that it does not keep step with a pipeline
-# The probe before a lookup, and the eviction or write after it, are not timed. In the interpreted
-# build, a missed string costs 3.5 (pipelined GET) to 6 (single GET) times its lookup.
-COST_PER_LOOKUP: Final = 4
+# Only the read is timed, and not the index, the admission, or the eviction or write that follows.
+COST_PER_READ: Final = 4
 NOT_REUSED: Final = 1 << 40  # in place of a distance
 _HASH_RANGE: Final = 1 << 32
 _MULTIPLIER: Final = 0x9E3779B1  # Fibonacci hashing, because hot keys may have every n-th position
@@ -40,45 +43,39 @@ class MissSample:
         self.distances: deque[int] = deque(maxlen=DISTANCES_MAX)  # the latest, scaled by `one_in`
         self._cpu_clock = cpu_clock
         self._misses = 0
-        self._lookups_to_timed = TIMED_ONE_IN
-        self._timed_since = 0.0
-        self._clock_seconds = 0.0  # the clock is a system call, whose own cost must not count
+        self._misses_to_timed = TIMED_ONE_IN
         self._timed_misses = 0
         self._timed_seconds = 0.0
-        self._mask = _HASH_RANGE - _HASH_RANGE // FIRST_ONE_IN
+        self._mask: i64 = _HASH_RANGE - _HASH_RANGE // FIRST_ONE_IN
         self._serial = 0  # counts the sampled misses
         self._cleared_serial = 0
         self._sampled_bytes = 0
         self._last_serials: dict[int, int] = {}  # by key; negative after the key's first miss
         self._stack: list[int] = []  # the same serials, all positive, in ascending order
 
-    def begin_lookup(self) -> None:
-        """Call this before each search for a key that is not cached."""
-        if self._lookups_to_timed:
-            self._lookups_to_timed -= 1
-        else:
-            self._lookups_to_timed = TIMED_ONE_IN - 1
-        if not self._lookups_to_timed:
-            before = self._cpu_clock()
-            self._timed_since = self._cpu_clock()
-            self._clock_seconds = self._timed_since - before
-
-    def note_miss(self, number: int, key: bytes, body: bytes) -> None:
-        """Call this if the search has found a record. For `number`, see `CacheBudget.admits`."""
+    def note_miss(self, number: int, key: bytes, record: Fetched) -> None:
+        """Count a lookup that has read a whole record. For `number`, see `CacheBudget.admits`."""
         self._misses += 1
-        if not self._lookups_to_timed:
-            self._time_miss(body)
-        if not number * _MULTIPLIER & self._mask:
-            self._sampled_bytes += len(key) + weight_of(body[0], payload_in(body))
+        self._misses_to_timed -= 1
+        if not self._misses_to_timed:
+            self._misses_to_timed = TIMED_ONE_IN
+            with suppress(OSError):
+                self._time_miss(record)
+        if not i64(number) * _MULTIPLIER & self._mask:
+            self._sampled_bytes += len(key) + weight_of(record.data[0], payload_in(record.data))
             # A number alone is no identity: tables share numbers, and a removal passes one on.
             self._record(number << 32 | crc32(key))
 
-    def _time_miss(self, body: bytes) -> None:
-        found_at = self._cpu_clock()
+    def _time_miss(self, record: Fetched) -> None:
+        """Repeat the work of a miss, which is spread over the probe and the lookup."""
+        clock, body = self._cpu_clock, record.data
+        before, began = clock(), clock()
+        record.file.fetch(record.address, True)
+        read_at = clock()
         decode(body[0], payload_in(body), [])  # for a collection, this is most of the cost
-        decode_seconds = self._cpu_clock() - found_at - self._clock_seconds
-        lookup_seconds = found_at - self._timed_since - self._clock_seconds
-        self._timed_seconds += COST_PER_LOOKUP * lookup_seconds + decode_seconds
+        clock_seconds = began - before  # the clock is a system call, whose cost must not count
+        self._timed_seconds += clock() - read_at - clock_seconds
+        self._timed_seconds += COST_PER_READ * (read_at - began - clock_seconds)
         self._timed_misses += 1
 
     def _record(self, identity: int) -> None:
@@ -102,7 +99,7 @@ class MissSample:
         self._last_serials = {
             identity: serial
             for identity, serial in self._last_serials.items()
-            if not (identity >> 32) * _MULTIPLIER & self._mask
+            if not i64(identity >> 32) * _MULTIPLIER & self._mask
         }
         self._stack = sorted([abs(serial) for serial in self._last_serials.values()])
 

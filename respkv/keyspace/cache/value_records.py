@@ -2,7 +2,8 @@
 
     kind              payload
     STRING, MUTABLE   the bytes
-    1 to 63           a container's dump code: its weight u64, two high-water marks u32, the dump
+    1 to 63           a container's dump code: its weight u64, two high-water marks u32, the dump.
+                      In place of the first mark a stream has its length, or 0 if release 0.4 wrote it
     PACKED + code     the bytes of the packed form
     ATTACHED          the weight u64, and the name of the file with the value (`attachments.py`)
 
@@ -18,9 +19,10 @@ from respkv.keyspace.packed.forms import PACKED_FORMS, packed_if_small
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
-from respkv.keyspace.type_table.table import LOADERS
+from respkv.keyspace.type_table.table import LOADERS, TYPE_NAMES
 from respkv.keyspace.types.hash import Hash
-from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.values import Container, Unloaded, Value
 
 STRING: Final = 0
 MUTABLE: Final = 64  # a string that was changed in place
@@ -91,7 +93,8 @@ def encode(value: Value, packer: Packer) -> tuple[int, bytes]:
 
 def container_head(value: Container) -> bytes:
     """Return what precedes the dump in a payload."""
-    return _CONTAINER.pack(value.memory_bytes(), *value.high_water_marks())
+    marks = (len(value), 0) if isinstance(value, Stream) else value.high_water_marks()
+    return _CONTAINER.pack(value.memory_bytes(), *marks)
 
 
 def decode(kind: int, payload: bytes, shared: Sequence[bytes]) -> Value:
@@ -108,6 +111,18 @@ def decode(kind: int, payload: bytes, shared: Sequence[bytes]) -> Value:
     _, elements, element_bytes = _CONTAINER.unpack_from(payload)
     value.set_high_water_marks(elements, element_bytes)
     return value
+
+
+def unloaded(kind: int, start: bytes, size: int) -> Unloaded:
+    """Return what the start of a payload of this size tells about its value."""
+    if kind in (STRING, MUTABLE):
+        return Unloaded("string", size, size, None)
+    if kind >= PACKED:
+        return Unloaded(TYPE_NAMES[kind - PACKED], start[0], PACKED_BYTES + size, None)
+    weight, length, _ = _CONTAINER.unpack_from(start)
+    if kind in PACKED_FORMS:  # the dumps of these types begin with their count
+        length = int.from_bytes(start[_CONTAINER.size : _CONTAINER.size + 4], "little")
+    return Unloaded(TYPE_NAMES[kind], length or -1, weight, None)
 
 
 def weight_of(kind: int, payload: bytes) -> int:

@@ -18,7 +18,7 @@ from respkv.keyspace.snapshots.state import freeze_first_chunks, load_state_incr
 from respkv.log.damage import LogDamaged
 from respkv.steps import Steps, Work
 from respkv.storage.checkpoint import Checkpoint
-from respkv.storage.damage import RecordDamaged
+from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.storage.manifest import owner_chunks
 
 WRITTEN_PER_STEP: Final = 256 << 10  # see `Cache.write_pending`; about a millisecond
@@ -93,6 +93,8 @@ def opening_checkpoint(
         for position in (yield from store.indexing(table)):
             try:
                 database.count(database.cache.preload(position, attachments))
+            except RecordLost:
+                pass
             except (LogDamaged, RecordDamaged) as error:
                 if lost is None:
                     raise

@@ -16,6 +16,7 @@ from respkv.keyspace.types.values import Container, Value, type_name
 
 TYPES: Final[dict[str, DataType]] = {}  # by name
 LOADERS: Final[dict[int, Loader]] = {}  # by the code of a dump
+TYPE_NAMES: Final[dict[int, str]] = {}  # likewise
 RDB_TYPES: Final[dict[int, DataType]] = {}  # by the result of `value_kind`
 
 
@@ -24,6 +25,7 @@ def declare(*types: DataType) -> None:
     for each in types:
         TYPES[each.name] = each
         LOADERS.update(each.loaders)
+        TYPE_NAMES.update(dict.fromkeys(dict(each.loaders), each.name))
         RDB_TYPES.update(dict.fromkeys(each.rdb_kinds, each))
 
 

@@ -1,6 +1,6 @@
 """The set type: distinct byte strings at dense positions."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from struct import Struct
 from typing import ClassVar, Final
@@ -98,7 +98,7 @@ class Set(Container):
         other.only_integers = self.only_integers
         return other
 
-    def of_union(self, others: list["Set"]) -> "Set":
+    def of_union(self, others: Iterable["Set"]) -> "Set":
         """Return all members: first those of this set, then the new ones of each other set."""
         union = self.copy()
         union.peak_entries = len(union)

@@ -103,12 +103,38 @@ class Container:
         raise NotImplementedError
 
 
+class Unloaded(Container):
+    """Stands for a value of any type that stays on disk; see `Keyspace.glance`. It is never cached."""
+
+    __slots__ = ("length", "loss", "stored_type", "weight")
+
+    def __init__(self, stored_type: str, length: int, weight: int, loss: Exception | None) -> None:
+        super().__init__()
+        self.stored_type = stored_type
+        self.length = length  # -1: only the value itself tells
+        self.weight = weight
+        self.loss = loss  # the error for reading a lost value, whose type is unknown too
+
+    def __len__(self) -> int:
+        return max(self.length, 0)
+
+    def references(self) -> int:
+        return 0
+
+    def memory_bytes(self) -> int:
+        return self.weight
+
+
 StringValue = bytes | bytearray | LongString
 Value = StringValue | Container
 
 
 def type_name(value: Value) -> str:
     """Return the type name that TYPE replies."""
+    if isinstance(value, Unloaded):
+        if value.loss is not None:
+            raise value.loss
+        return value.stored_type
     return value.type_name if isinstance(value, Container) else "string"
 
 

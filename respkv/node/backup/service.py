@@ -36,6 +36,9 @@ ENTRY_COST_BYTES: Final = (
 EXPORTS_MAX: Final = 4  # of one partition, running or queued
 EXPORT_HOLD_SECONDS: Final = 30
 RESERVED_BYTES: Final = 16 * SEGMENT_BYTES  # free disk space that the kept log leaves to the WAL
+_HAS_LOST_KEYS: Final = (
+    b"DAMAGED the server has lost values, which its log names: overwrite or delete those keys first"
+)
 
 
 class BackupService:
@@ -118,6 +121,8 @@ class BackupService:
             or name not in self.state.holds
         ):
             raise CommandError(b"TRYAGAIN this node lacks the partition's state, or the hold")
+        if any([database.has_lost_keys() for database in replica.keyspace.databases]):
+            raise CommandError(_HAS_LOST_KEYS)
         state, clock = saved.base, (0, 0)
         if replica.is_child and state.index <= INHERITED_INDEX:
             raise CommandError(b"TRYAGAIN this node has not saved the new partition yet")

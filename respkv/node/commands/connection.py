@@ -9,6 +9,7 @@ from respkv.commands.table import (
     ALLOW_BUSY,
     CONNECTION,
     FAST,
+    KEY_ONLY,
     LOADING,
     NO_AUTH,
     NOSCRIPT,
@@ -165,7 +166,11 @@ def discard(session: Connection, argv: Argv) -> Reply:
 
 
 @command(
-    arity=-2, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions", keys=(1, -1, 1), access="RO"
+    arity=-2,
+    flags=_ALWAYS | FAST | ALLOW_BUSY | KEY_ONLY,
+    group="transactions",
+    keys=(1, -1, 1),
+    access="RO",
 )
 def watch(session: Connection, argv: Argv) -> Reply:
     """Declare WATCH; the replica reads the keys' modification counters itself."""

@@ -13,6 +13,7 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.common.glob import matcher
+from respkv.commands.common.lost_values import lost_error
 from respkv.commands.generic.objects import encoding_of
 from respkv.commands.introspection.help import help_lines
 from respkv.commands.table import (
@@ -38,7 +39,7 @@ from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.routing.router import ClusterRouter
 from respkv.scripts.preemption import checkpoint
 from respkv.semantics import POPULATE_SEMANTICS
-from respkv.storage.damage import RecordDamaged
+from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.wire.reply import (
     OK,
     BigNumber,
@@ -91,8 +92,8 @@ def _answer(session: Connection, argv: Argv) -> None:
         reply = _reply_to(session, argv)
     except CommandError as error:
         reply = error
-    except RecordDamaged:
-        reply = DataDamaged()
+    except RecordDamaged as error:
+        reply = lost_error(error) if isinstance(error, RecordLost) else DataDamaged()
     if reply is not LATER:
         session.node.router.answer(session, reply)
 
@@ -152,7 +153,7 @@ def _find(session: Connection, key: bytes) -> tuple[Keyspace, Value] | None:
     keyspace = _keyspace(session, key)
     value = None
     if keyspace is not None:
-        value = keyspace.databases[session.db].get(key)
+        value = keyspace.databases[session.db].peek(key)
     return None if keyspace is None or value is None else (keyspace, value)
 
 

@@ -22,10 +22,10 @@ class _ClusterProbe(CommandProbe):
         self._router = router
         self._reads_followers = reads_followers
 
-    def add_key(self, db: int, key: bytes) -> None:
+    def add_key(self, db: int, key: bytes, needs_value: bool) -> None:
         replica = self._router.replica_of(slot_of(key))
         if replica is not None and (replica.leads or (self._reads_followers and replica.follows)):
-            replica.keyspace.databases[0].probe_key(key, self)
+            replica.keyspace.databases[0].probe_key(key, self, needs_value)
 
 
 def probe_requests(router: Replica | ClusterRouter, client: Session, runs: list[Run]) -> Probe:

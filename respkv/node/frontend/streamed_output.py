@@ -60,9 +60,7 @@ class StreamedOutput:
                 part = reply.next_part()
                 self.probe = reply.pop_probe()
             except Exception as error:
-                answer = error_reply(
-                    DataDamaged() if isinstance(error, RecordDamaged) else error, []
-                )
+                answer = error_reply(DataDamaged() if type(error) is RecordDamaged else error, [])
                 node.stats.count_error(answer)
                 reply.end_with(answer)
                 part = b""

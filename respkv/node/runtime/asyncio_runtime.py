@@ -100,6 +100,17 @@ class NodeRuntime(Runtime):
         """Like `monotonic_ms`, in microseconds."""
         return self._clock_ns() // 1000
 
+    def call_soon(self, call: Callable[[], object]) -> None:
+        """Schedule a call on the event loop. An error in it stops the node."""
+        self._call_soon(self._call_or_fail, call)
+
+    def _call_or_fail(self, call: Callable[[], object]) -> None:
+        try:
+            if not self._closed:
+                call()
+        except BaseException as error:
+            self.fail(error)
+
     def call_later(self, seconds: float, call: Callable[[], object]) -> object:
         """Schedule a call on the event loop."""
         return self._loop.call_later(seconds, call)

@@ -17,6 +17,8 @@ from respkv.replica.snapshots.threshold import (
 from respkv.steps import PAUSED, Work
 
 AFTER_FAILURE_MS: Final = 2_000  # backoff before the next automatic checkpoint
+STAGGER_MS: Final = 1_500  # between the routine checkpoints of a group's nodes
+STAGGER_SHARE: Final = 4  # the log may grow by this fraction meanwhile
 LAGGING_FACTOR: Final = 4  # this much more log is kept for a follower that responds
 
 # Why a pass runs. Each pass both saves the data and compacts the log, so only replies differ.
@@ -50,6 +52,7 @@ class CheckpointScheduler:
         self._job = Job(runtime)
         self._result: bool | None = None  # of what the pass waits for
         self._retry_ms = 0
+        self._short_ms = 0  # when the log was last below the threshold
         self._log_bytes = 0  # at the last tick
         self._undigested_bytes = 0  # of log, since the replicas have compared their digests
 
@@ -92,7 +95,7 @@ class CheckpointScheduler:
                 ):
                     each.save(lambda _: None, is_urgent=True)
             return
-        is_long = is_cramped or wal.bytes_held() >= self.due_at_bytes()
+        is_long = is_cramped or self._is_log_long(managers)
         # In cluster mode, the others do not have to be saved yet.
         pinning = wal.pinning() if is_long and self._config["cluster-enabled"] else None
         due = [
@@ -104,6 +107,20 @@ class CheckpointScheduler:
         ]
         if due:
             self._start(due, None)
+
+    def _is_log_long(self, managers: list[SnapshotManager]) -> bool:
+        """All logs of a group grow alike. Its nodes take turns, so that a quorum stays quick."""
+        now_ms, held, due = (
+            self._runtime.monotonic_ms(),
+            self._runtime.wal.bytes_held(),
+            self.due_at_bytes(),
+        )
+        if held < due:
+            self._short_ms = now_ms
+            return False
+        is_auto = not isinstance(self._config["snapshot-log-bytes"], int)
+        turn = managers[0].voter_rank() if managers and is_auto else 0
+        return now_ms - self._short_ms >= turn * STAGGER_MS or held >= due + due // STAGGER_SHARE
 
     def due_at_bytes(self) -> int:
         """Return the size of the log at which checkpoints are due."""
@@ -156,8 +173,7 @@ class CheckpointScheduler:
         ok = True
         for manager in managers:
             if self.cause != DUE:  # the client is told that the checkpoint can be opened
-                yield from manager.scrubber.checking_files()
-                manager.scrubber.check_record_files()
+                yield from manager.scrubber.checking_for_save()
             manager.checkpointer.save(self._resume, self.cause != DUE)
             ok &= yield from self._waiting()
         self.last_ok = ok

@@ -66,6 +66,7 @@ def apply_entry(
     if runs is None:
         raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
     if runs:
+        keyspace.context.is_replayed = True
         _replay(keyspace, entry, runs, marks)
 
 
@@ -102,7 +103,7 @@ def _replay(
             try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
                 handler(keyspace, argv)
             except Exception as error:
-                error_reply(error, argv)
+                error_reply(error, argv, keyspace)
             if ready:
                 serve_ready(keyspace)
             keyspace.context.position += 1

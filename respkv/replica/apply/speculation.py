@@ -145,7 +145,7 @@ class Speculation:
             try:
                 reply = call(keyspace, argv)
             except Exception as error:
-                reply = error_reply(error, argv)
+                reply = error_reply(error, argv, keyspace)
             if is_error(reply):  # a script may return one as well
                 keyspace.node.command_stats.fail(handler, argv)
             if type(reply) is BlockedReply:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
 from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import (
@@ -16,14 +17,16 @@ from respkv.errors import (
     ScriptTooSlow,
 )
 from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.counters import counter_of
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.effects_log import EntryEffects
+from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
-from respkv.storage.damage import RecordDamaged
+from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
@@ -37,11 +40,19 @@ _RERAISED: Final = (
 # In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
 TICKET_COMMAND: Final = b"RESPKV.TICKET"
 
+UNKNOWN_OUTCOME: Final = (
+    b"DAMAGED The outcome depended on a value that is lost; see the server's log"
+)
+
 internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
 
 
-def error_reply(error: Exception, argv: list[bytes]) -> CommandError:
+def error_reply(
+    error: Exception, argv: list[bytes], keyspace: Keyspace | None = None
+) -> CommandError:
     """Return the error reply for a handler's exception, whether a client error or a bug.
+
+    The caller of a handler that may be logged passes its `keyspace`.
 
     Raises:
         MemoryError, RecursionError, OSError, InvariantViolation: the failure may not occur on other
@@ -53,6 +64,10 @@ def error_reply(error: Exception, argv: list[bytes]) -> CommandError:
         # Break the reference cycle through the frame that holds the replies
         error.__traceback__ = None
         return error
+    if isinstance(error, RecordLost):
+        if keyspace is not None and keyspace.context.applying:
+            spread_loss(keyspace, argv)
+        return lost_error(error.with_traceback(None))
     if isinstance(error, _RERAISED):
         try:
             raise error
@@ -71,15 +86,13 @@ def execute(
     """Run one handler and convert its exception to an error reply, as `error_reply` does."""
     try:
         return handler(subject, argv)
-    except RecordDamaged:
-        if isinstance(subject, Keyspace):
-            raise
-        return DataDamaged()  # no other replica runs a command of the connection
     except Exception as error:
-        reply = error_reply(error, argv)
         if isinstance(subject, Keyspace):
+            reply = error_reply(error, argv, subject)
             subject.node.command_stats.fail(handler, argv)
-        return reply
+            return reply
+        # No other replica runs a command of the connection.
+        return DataDamaged() if type(error) is RecordDamaged else error_reply(error, argv)
 
 
 class DeferredReply:
@@ -161,6 +174,8 @@ class Transaction:
         effects = keyspace.context.effects
         if isinstance(effects, EntryEffects):
             return self._run_speculatively(keyspace, effects)
+        if keyspace.unknown_counters and self._has_unknown_outcome(keyspace):
+            return self._spread_loss(keyspace)
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
@@ -186,6 +201,23 @@ class Transaction:
         keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return joined(replies)
+
+    def _has_unknown_outcome(self, keyspace: Keyspace) -> bool:
+        """Return whether a replay cannot tell if the watched keys had changed."""
+        return keyspace.context.is_replayed and any(
+            [counter_of(db, key) in keyspace.unknown_counters for db, key, _, _ in self.watches]
+        )
+
+    def _spread_loss(self, keyspace: Keyspace) -> Reply:
+        replies: list[Reply] = []
+        for handler, argv, _ in self.commands:
+            if handler is select_in_transaction:
+                execute(handler, keyspace, argv)
+            else:
+                spread_loss(keyspace, argv, may_block=False)
+            keyspace.context.position += 1
+            replies.append(CommandError(UNKNOWN_OUTCOME))
+        return replies
 
     def _run_speculatively(self, keyspace: Keyspace, effects: EntryEffects) -> Reply:
         """Execute the transaction speculatively, logging its writes in `effects`.
@@ -311,7 +343,7 @@ class Watch:
     def run(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Watch the keys in argv[1:]."""
         for key in argv[1:]:
-            keyspace.peek(key)  # raises LogTimeBehind if log time must advance to decide expiry
+            keyspace.holds(key)  # raises LogTimeBehind if log time must advance to decide expiry
         if self._added:  # by a speculative run, on a state that was discarded
             self._watches[:] = [each for each in self._watches if each not in self._added]
             self._added = []

@@ -3,11 +3,13 @@
 from typing import Final
 
 from respkv.commands.common.blocking import NOT_SERVED, SERVE_FUNCTIONS
+from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.streams.lookup import lookup_readable
 from respkv.errors import Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
 from respkv.replica.apply.transaction import error_reply
+from respkv.storage.damage import RecordLost
 from respkv.wire.reply import NULL_ARRAY, Reply
 
 # Blocked calls fetched per key at a time; most pushes serve only the first
@@ -22,8 +24,21 @@ def serve_ready(keyspace: Keyspace) -> None:
         db_key = next(iter(ready))
         del ready[db_key]
         keyspace.select(db_key[0])
-        _serve_key(keyspace, db_key)
+        try:
+            _serve_key(keyspace, db_key)
+        except RecordLost as loss:
+            _meet_loss(keyspace, db_key, loss)
     keyspace.select(selected_db)
+
+
+def _meet_loss(keyspace: Keyspace, db_key: tuple[int, bytes], loss: RecordLost) -> None:
+    """Fail the calls on a lost key. A replay keeps them, as it cannot tell which were served."""
+    for call in list(keyspace.blocked.by_key.get(db_key, {}).values()):
+        spread_loss(keyspace, call.argv, may_block=False)
+        if keyspace.context.is_replayed:
+            call.is_doubtful = True
+        else:
+            keyspace.blocked.answer(call, lost_error(loss))
 
 
 def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
@@ -42,11 +57,18 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
             if 0 < call.deadline_ms < keyspace.now_ms:
                 blocked_calls.answer(call, NULL_ARRAY)
                 continue
+            if call.is_doubtful:
+                spread_loss(keyspace, call.argv, may_block=False)
+                skip += 1
+                continue
             wanted_type, server = SERVE_FUNCTIONS[call.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:
                 try:
                     reply = server(keyspace, call.argv, db_key[1])
+                except RecordLost as loss:  # of its destination
+                    spread_loss(keyspace, call.argv, may_block=False)
+                    reply = lost_error(loss)
                 except Exception as error:
                     reply = error_reply(error, call.argv)
             if reply is NOT_SERVED:

@@ -91,7 +91,7 @@ class Executor:
                 try:
                     replies.append(call(keyspace, argv))
                 except Exception as error:
-                    replies.append(error_reply(error, argv))
+                    replies.append(error_reply(error, argv, keyspace))
                     keyspace.node.command_stats.fail(handler, argv)
                 if logged:
                     if ready:

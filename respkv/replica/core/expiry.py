@@ -57,7 +57,8 @@ class Expirer:
             self._wait.begin(probe, retry)
         if self._wait.is_waiting:
             return
-        named = [(db, keyspace.databases[db].key_at(position)) for db, position in due]
+        keys = [(db, keyspace.databases[db].key_at(position)) for db, position in due]
+        named = [(db, key) for db, key in keys if key is not None]
         needs_sweep = has_past_window or has_fields or keyspace.requests.has_expired(now_ms)
         if needs_sweep:
             replica.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)

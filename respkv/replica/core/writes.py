@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.common.blocking import is_blocking, unblock_reply
+from respkv.commands.common.lost_values import refusal_for_loss
 from respkv.commands.cost import estimate_elements
 from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
@@ -20,13 +21,16 @@ from respkv.errors import CommandError, Discarded, HugeCommand
 from respkv.replica.admission import (
     BATCH_BYTES_MAX,
     COST_MAX,
+    NO_ROOM,
     OUT_OF_MEMORY,
     PENDING_BYTES_MAX,
     RECORDED_WRITE_BYTES,
     TOO_LARGE,
     TOO_LARGE_TO_LOG,
     UNPACKED_FACTOR,
+    Call,
     CostEstimator,
+    disk_bytes,
     refusal_of,
 )
 from respkv.replica.apply.effects_log import encode_watched
@@ -36,6 +40,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.reads import ReadPath
+from respkv.replica.node_storage import AMPLE
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
@@ -49,7 +54,9 @@ class WritePath(ReadPath):
         super().__init__(parts)
         self._blocked = BlockedClients(self.proposals)
         self._cost_estimator = CostEstimator()
-        self._backpressured: list[tuple[Client, int, int]] = []  # with size and cost
+        # With size and cost, and any further condition for being submitted again.
+        self._backpressured: list[tuple[Client, int, int, Callable[[], bool] | None]] = []
+        self._storage = parts.runtime.storage
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
@@ -69,6 +76,8 @@ class WritePath(ReadPath):
             self._refuse_write(client, command, argvs, raw)
             return
         if self.keyspace.node.refuses_huge and self._refuses_huge(client, command, argvs):
+            return
+        if self._storage.checks_keys and not self._admit_run(client, command, argvs, raw):
             return
         if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
@@ -139,6 +148,13 @@ class WritePath(ReadPath):
                 partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
             )
             return
+        if self._storage.checks_keys and not self._admit_calls(
+            client,
+            self._calls_of(transaction, client.db),
+            argv,
+            partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
+        ):
+            return
         self._blocked.log_saved_unblocks(self)
         if (
             self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
@@ -176,13 +192,67 @@ class WritePath(ReadPath):
         return True
 
     def _is_huge(self, transaction: Transaction, db: int) -> bool:
-        count = 0
+        calls = self._calls_of(transaction, db)
+        return sum([estimate_elements(self.keyspace, *call) for call in calls]) > LONG_ITEMS
+
+    def _calls_of(self, transaction: Transaction, db: int) -> list[Call]:
+        calls: list[Call] = []
         for handler, argv, _ in transaction.commands:
             if handler is select_in_transaction:
                 with suppress(CommandError):
                     db = database_number(argv, len(self.keyspace.databases))
-            count += estimate_elements(self.keyspace, db, resolve_logged(argv), argv)
-        return count > LONG_ITEMS
+            calls.append((db, resolve_logged(argv), argv))
+        return calls
+
+    def _admit_run(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> bool:
+        calls = [(client.db, command, argv) for argv in argvs]
+        if len(argvs) == 1:
+            submit = partial(self.submit_write, client, command, argvs, raw)
+            return self._admit_calls(client, calls, argvs[0], submit)
+        if self._loss_in(calls) is None and self._storage.claim(self._disk_bytes(calls)):
+            return True
+        self._submit_each(client, command, argvs)
+        return False
+
+    def _admit_calls(
+        self, client: Client, calls: list[Call], argv: Argv, submit: Callable[[], None]
+    ) -> bool:
+        """Check one write for lost values and for disk space; return False if it is refused or waits."""
+        storage, proposals, serial = self._storage, self.proposals, client.batch_serial
+        loss = self._loss_in(calls)
+        if loss is not None:
+            if serial > proposals.done_serial:  # the client may have just replaced the key
+                self._apply_backpressure(
+                    client, 0, 0, submit, lambda: serial <= proposals.done_serial
+                )
+            else:
+                self.answer(client, refusal_of(argv, loss.text))
+            return False
+        size, measurements = self._disk_bytes(calls), storage.measurements
+        if storage.claim(size):
+            return True
+        if size <= storage.room_bytes:
+            self._apply_backpressure(
+                client, 0, 0, submit, lambda: storage.measurements > measurements
+            )
+        else:
+            self.answer(client, refusal_of(argv, NO_ROOM % (size >> 10, storage.room_bytes >> 10)))
+        return False
+
+    def _loss_in(self, calls: list[Call]) -> CommandError | None:
+        replaced: dict[int, set[bytes]] = {}
+        for db, command, argv in calls:
+            database = self.keyspace.databases[db]
+            if database.has_lost_keys():
+                loss = refusal_for_loss(database, command, argv, replaced.setdefault(db, set()))
+                if loss is not None:
+                    return loss
+        return None
+
+    def _disk_bytes(self, calls: list[Call]) -> int:
+        if self._storage.room_bytes == AMPLE:
+            return 0
+        return disk_bytes(self.keyspace, calls)
 
     def _is_full(self, size: int) -> bool:
         proposals = self.proposals
@@ -266,18 +336,27 @@ class WritePath(ReadPath):
         self._apply_backpressure(client, size, 0, submit)
 
     def _apply_backpressure(
-        self, client: Client, size: int, cost: int, submit: Callable[[], None]
+        self,
+        client: Client,
+        size: int,
+        cost: int,
+        submit: Callable[[], None],
+        is_due: Callable[[], bool] | None = None,
     ) -> None:
         client.barriers += 1  # the client's next commands wait behind it
         client.hold(submit)
-        self._backpressured.append((client, size, cost))
+        self._backpressured.append((client, size, cost, is_due))
 
     def _resume_backpressured(self) -> None:
         """Resubmit the writes that fit now, or all of them if clients are being redirected."""
         waiting = self._backpressured
         while waiting:
-            client, size, cost = waiting[0]
-            if not self.redirects and (self._is_full(size) or not self._has_cost_budget(cost)):
+            client, size, cost, is_due = waiting[0]
+            if not self.redirects and (
+                self._is_full(size)
+                or not self._has_cost_budget(cost)
+                or (is_due is not None and not is_due())
+            ):
                 return
             waiting.pop(0)
             self.release_barrier(client)

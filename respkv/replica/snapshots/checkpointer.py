@@ -182,6 +182,8 @@ class Checkpointer:
         self._served_reasons = reasons
         is_cheap = self.keeps_snapshots or self._digests.are_cheap
         takes_digest = follows or is_cheap or (Reason.DIGEST in reasons and replica.leads)
+        if any([database.has_lost_keys() for database in keyspace.databases]):
+            takes_digest = False  # it would fail
         if Reason.REWRITE in reasons:
             rewrite_files(keyspace)
         elif Reason.MIRROR in reasons:
@@ -189,7 +191,7 @@ class Checkpointer:
         self.dirty_bytes = dirty_bytes(keyspace)
         self._checkpoint = KeyspaceCheckpoint(keyspace)
         self.job.start(
-            self._saving(self._checkpoint, state, takes_digest, is_cheap),
+            self._saving(self._checkpoint, state, takes_digest, takes_digest and is_cheap),
             lambda: not (store.is_closed or replica.state.is_lost or self._saved.is_closed),
             partial(self._ended, state),
         )

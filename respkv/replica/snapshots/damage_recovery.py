@@ -11,6 +11,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import PAUSED, Work
+from respkv.storage.damage import DERIVED
 from respkv.storage.manifest import read_manifest
 from respkv.storage.volume import owner_of
 
@@ -32,7 +33,7 @@ def salvage_advice(directory: str) -> str:
 
 
 class DamageRecovery:
-    """Rebuilds from intact local files, or else asks the leader, or else stops the node."""
+    """Rebuilds from intact local files, or asks the leader, or gives up a key, or stops the node."""
 
     def __init__(self, replica: Replica, saved: SavedStates, rebuild: Callable[[], None]) -> None:
         self.job = Job(replica.runtime)
@@ -46,18 +47,49 @@ class DamageRecovery:
         self._ticks = 0  # since another replica was the leader
         self._campaign_ticks = LEADERLESS_TICKS
         saved.file_set.on_damage = self._read_failed
+        saved.file_set.accepts_loss = self._accepts_loss
         if replica.state.damage is not None:  # at startup
             self.begin(replica.state.damage)
 
     def close(self) -> None:
-        """Ignore further damage, and break the reference cycles through both callbacks."""
-        self._saved.file_set.on_damage = None
+        """Ignore further damage, and break the reference cycles through the callbacks."""
+        self._saved.file_set.on_damage = self._saved.file_set.accepts_loss = None
         self._rebuild = lambda: None
 
     @property
     def has_peers(self) -> bool:
         """Whether another node could lead the partition."""
         return self._replica.raft.voters != [self._replica.raft.node_id]
+
+    def _accepts_loss(self, damage: LogDamaged) -> bool:
+        """Return whether to go on without a value, because no other replica or file has it."""
+        if not self._may_lose(damage):
+            return False
+        storage, saved = self._replica.runtime.storage, self._saved
+        if damage.why != DERIVED:
+            if saved.has_snapshot(saved.base) and not self._was_rebuilt_lately():
+                return False
+            saved.is_suspect |= not self.is_scrubbing  # its neighbours may be damaged too
+        storage.may_have_lost_keys = storage.checks_keys = True
+        return True
+
+    def _may_lose(self, damage: LogDamaged) -> bool:
+        """A missing or short record file is never given up: the operator may still have it."""
+        replica, saved, name = self._replica, self._saved, damage.file.rpartition("/")[2]
+        if not replica.raft.is_alone or replica.partition or replica.keyspace.node.in_cluster:
+            return False
+        if damage.why == DERIVED:
+            return True
+        try:
+            manifest = read_manifest(self._volume, saved.base.checkpoint)
+        except (LogDamaged, OSError):
+            return False
+        if name in manifest.records:
+            return damage.offset < manifest.records[name][1] <= self._volume.size_of(name)
+        return name in manifest.attachments and self._volume.size_of(name) > 0
+
+    def _was_rebuilt_lately(self) -> bool:
+        return self._replica.runtime.monotonic_ms() < self._rebuild_after_ms
 
     def _read_failed(self, damage: LogDamaged) -> None:
         if not (self._replica.state.is_lost or self.is_scrubbing):
@@ -81,7 +113,9 @@ class DamageRecovery:
             replica.end_script()
             yield PAUSED
         replica.give_up_proposals()
-        if (yield from self.preparing_rebuild(damage)):
+        if (yield from self.preparing_rebuild(damage)) or (
+            self._may_lose(damage) and not self._was_rebuilt_lately()
+        ):
             self._rebuild_after_ms = runtime.monotonic_ms() + REBUILD_INTERVAL_MS
             replica.state.mark_rebuildable()
             action = "rebuilding it from its other files"
@@ -100,8 +134,7 @@ class DamageRecovery:
         name = damage.file.rpartition("/")[2]
         if not (saved.has_checkpoint(state) and self._is_in_checkpoint(name, damage.offset)):
             exists = not state.index or saved.has_checkpoint(state) or saved.has_snapshot(state)
-            is_due = self._replica.runtime.monotonic_ms() >= self._rebuild_after_ms
-            return exists and is_due and name != state.name
+            return exists and not self._was_rebuilt_lately() and name != state.name
         try:
             yield from map(len, read_snapshot(volume.fs, volume.directory, state.name))
         except (LogDamaged, OSError):
@@ -128,6 +161,8 @@ class DamageRecovery:
         """
         self.job.wake()
         replica, raft = self._replica, self._replica.raft
+        if replica.serving:  # the replay has ended
+            replica.keyspace.unknown_counters.clear()
         if replica.state.damage is None:
             self._ticks, self._campaign_ticks = 0, LEADERLESS_TICKS
             return

@@ -119,6 +119,11 @@ class SnapshotManager:
                 file_set.obsolete.append(obsolete)
         self.reclaimer.delete_obsolete()
 
+    def voter_rank(self) -> int:
+        """Return how many voters have a lower id than this node."""
+        raft = self._replica.raft
+        return len([voter for voter in raft.voters if voter < raft.node_id])
+
     def live_bytes(self) -> int:
         """Return the size of the partition's data on disk."""
         records = sum([table.live_bytes for table in self._replica.keyspace.tables()])

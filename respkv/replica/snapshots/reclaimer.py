@@ -1,5 +1,6 @@
 """Frees the disk space that one replica no longer needs."""
 
+from contextlib import suppress
 from typing import Final
 
 from respkv.keyspace.snapshots.unsaved import detached_bytes, dirty_bytes
@@ -9,8 +10,15 @@ from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import Work
-from respkv.storage.compaction import GOAL_RATIO, START_RATIO, compacting, needs_compaction
-from respkv.storage.damage import is_shortage
+from respkv.storage.compaction import (
+    GOAL_RATIO,
+    LOW_DEAD_ONE_IN,
+    START_RATIO,
+    compact_unsaved,
+    compacting,
+    needs_compaction,
+)
+from respkv.storage.damage import RecordDamaged, is_shortage
 
 CHECK_TICKS: Final = 5
 IDLE_CHECKS: Final = 10  # after this many without an entry, any freed space is worth a checkpoint
@@ -18,7 +26,7 @@ SNAPSHOT_KEPT_MS: Final = 60_000  # after its last use, beside a checkpoint of t
 SNAPSHOT_KEPT_LOW_MS: Final = 1_000  # while disk space is low
 # When compaction starts and ends while disk space is low, and while writes are refused.
 LOW_RATIOS: Final = (1.2, 1.1)
-FULL_RATIOS: Final = (1.02, 1.0)
+FULL_RATIOS: Final = (1.02, 1.005)  # the checksums of heads count as dead
 RETIRED_BYTES_MAX: Final = 32 << 20  # while entries are applied; more bring a checkpoint forward
 RETIRED_BYTES_MIN: Final = 8 << 20  # these do too, if they are a large share of the files
 RETIRED_SHARE: Final = 8
@@ -55,6 +63,7 @@ class Reclaimer:
         for records in [self._replica.store.records, *(halves.records() if halves else ())]:
             if records.is_stalled and records.flush():
                 self._replica.log_writer.touch(self._replica)  # it may have stopped applying
+        self._replica.store.records.burst_start = self._replica.store.records.appended_bytes
         self.compaction.wake()
         self._ticks += 1
         if self._ticks % CHECK_TICKS == 0 and not self._replica.state.is_lost:
@@ -100,6 +109,10 @@ class Reclaimer:
         if storage.is_low and attempt == self._attempt:
             return  # it would achieve nothing again
         self._attempt = attempt
+        if store.records.is_stalled:
+            with suppress(RecordDamaged):  # the read has begun the recovery
+                compact_unsaved(store, tables, LOW_DEAD_ONE_IN)
+            replica.log_writer.touch(replica)  # it may have stopped applying
         storage.compactions_running += 1
 
         def is_wanted() -> bool:

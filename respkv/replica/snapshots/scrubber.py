@@ -9,18 +9,20 @@ from respkv.log.snapshot import read_snapshot
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Checkpointer, Reason
 from respkv.replica.snapshots.damage_recovery import DamageRecovery
+from respkv.replica.snapshots.digests import ALWAYS_DIGESTED_BYTES
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import PAUSED, Work
 from respkv.storage.chunk_files import verifying
 from respkv.storage.compaction import scrubbing
-from respkv.storage.damage import RecordDamaged, damage_in, is_shortage
+from respkv.storage.damage import RecordDamaged, RecordLost, damage_in, is_shortage
 from respkv.storage.table import Table
 from respkv.storage.volume import copies_of
 
 logger = logging.getLogger("respkv")
 
 RETRY_MS: Final = 5_000  # of an urgent pass, and of a leadership transfer
+Loss = tuple[int, LogDamaged, bytes | None]  # with the database, and the key if it is known
 
 
 class Scrubber:
@@ -35,6 +37,8 @@ class Scrubber:
     ) -> None:
         self.job = Job(replica.runtime)
         self.damage: LogDamaged | None = None  # of a record that nothing can replace now
+        self.losses: list[Loss] = []  # the values that a standalone server goes on without
+        self._loss_changes = 0
         self._replica = replica
         self._saved = saved
         self._checkpointer = checkpointer
@@ -61,17 +65,48 @@ class Scrubber:
                 self._urgent_after_ms = now_ms + RETRY_MS
                 self._checkpointer.request(Reason.SPACE)  # the record may be dead by now
                 self.start()
-        self._mend_masked()
+        self._heal_masked()
+        if self._storage.may_have_lost_keys and not self._replica.state.is_lost:
+            self._follow_losses()
         self.job.wake()
 
-    def _mend_masked(self) -> None:
+    def _follow_losses(self) -> None:
+        """A checkpoint makes each change final, and lets an export avoid a deleted record."""
+        tables = self._replica.keyspace.tables()
+        count, changes = (
+            sum([len(table.lost) for table in tables]),
+            self._storage.volume.loss_changes,
+        )
+        if (count, changes) != (len(self.losses), self._loss_changes):
+            self._storage.damage_found += max(count - len(self.losses), 0)
+            self._loss_changes = changes
+            self.losses = [
+                (db, *loss) for db, table in enumerate(tables) for loss in table.lost.values()
+            ]
+            self._checkpointer.request(Reason.SPACE)
+
+    def _heal_masked(self) -> None:
         """Replace the files for which a reader has had to use the mirror."""
         masked = self._storage.volume.masked
         for name in list(masked):
             if name in self._replica.store.indexes or name == self._saved.base.checkpoint:
                 self._rewrite(masked.pop(name))
 
-    def checking_files(self) -> Work[None]:
+    def checking_for_save(self) -> Work[None]:
+        """Find the damage that would keep the next checkpoint from opening, or from being written."""
+        replica, store = self._replica, self._replica.store
+        yield from self._checking_files()
+        if replica.is_sole_voter and replica.keyspace.used_bytes() <= ALWAYS_DIGESTED_BYTES:
+            # Its digest reads every record, and must know which are lost.
+            steps = scrubbing(store, replica.keyspace.tables(), self._check_records)
+            while (
+                not (store.is_closed or replica.state.is_lost)
+                and (step := next(steps, None)) is not None
+            ):
+                yield step
+        self._check_record_files()
+
+    def _checking_files(self) -> Work[None]:
         """Verify all that opening the last checkpoint needs, and request a new one if necessary."""
         replica, saved, volume = self._replica, self._saved, self._storage.volume
         store = replica.store
@@ -80,7 +115,9 @@ class Scrubber:
             if store.is_closed or replica.state.is_lost or saved.is_closed:
                 return []
             manifests = [saved.base.checkpoint] if saved.has_checkpoint(saved.base) else []
-            return [*manifests, *store.indexes, *store.attachments]
+            lost = {damage.file for _, damage, _ in self.losses}
+            attachments = [at for at in store.attachments if volume.path(at) not in lost]
+            return [*manifests, *store.indexes, *attachments]
 
         for name in names():
             held = saved.file_set.files_of(name)  # of a manifest, which can be replaced
@@ -96,7 +133,7 @@ class Scrubber:
         if not all(map(volume.size_of, copies)):
             self._checkpointer.request(Reason.MIRROR)
 
-    def check_record_files(self) -> None:
+    def _check_record_files(self) -> None:
         """Have compaction save the records of files that were deleted or truncated."""
         if not self._replica.state.is_lost:
             for damage in self._replica.store.condemn_incomplete():
@@ -131,14 +168,14 @@ class Scrubber:
     def _checking(self) -> Work[None]:
         replica = self._replica
         yield from self._checking_snapshot()
-        yield from self.checking_files()
+        yield from self._checking_files()
         for step in scrubbing(replica.store, replica.keyspace.tables(), self._check_records):
             yield step
             if self._lost is not None:
                 break
         if self._lost is None:
             self.damage = None
-            self.check_record_files()
+            self._check_record_files()
         elif (yield from self._recovery.preparing_rebuild(self._lost)):
             self._recovery.begin(self._lost)
         else:  # the other keys stay available until another replica leads
@@ -167,7 +204,7 @@ class Scrubber:
                 except RecordDamaged as error:
                     if rewrite_record(self._replica.keyspace, table, position):
                         self._rewrite(error.damage)
-                    else:
+                    elif not isinstance(error, RecordLost):
                         self._lost = self._lost or error.damage
         finally:
             self._recovery.is_scrubbing = False

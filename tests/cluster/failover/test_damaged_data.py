@@ -220,7 +220,7 @@ def test_a_snapshot_file_of_the_same_state_replaces_a_damaged_checkpoint(cluster
     follower.call("GET", KEY)  # makes the leader export its checkpoint
     cluster._wait(lambda: count(follower, "damage_repairs"))
     leader.kill()
-    for path in paths(leader, "index-0-"):
+    for path in paths(leader, "index-0-") + paths(leader, "mirror-index-0-"):
         leader.machine.disk.remove(path)
     leader.launch()
     assert_repaired(cluster, leader)
@@ -274,8 +274,9 @@ def test_the_files_of_a_missing_manifest_are_deleted_after_the_repair(cluster):
     node = node_in(cluster, "follower")
     node.kill()
     old_files = {*paths(node, "records-0-"), *paths(node, "index-0-")}
-    for path in paths(node, "checkpoint-0-") + paths(node, "snapshot-0-"):
-        node.machine.disk.remove(path)
+    for prefix in ("checkpoint-0-", "mirror-checkpoint-0-", "snapshot-0-"):
+        for path in paths(node, prefix):
+            node.machine.disk.remove(path)
     assert cluster.leader().call("SET", "later", "1") == b"OK"
     save(cluster)
     cluster.start(node)

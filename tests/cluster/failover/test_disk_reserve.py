@@ -84,3 +84,63 @@ def test_a_follower_with_a_smaller_disk_recovers_once_the_data_fits(cluster):
     keys = fill(cluster, 300)
     assert cluster.leader().call("DEL", *keys[30:]) == 270
     assert_recovers(cluster, keys[:30])
+
+
+def cold_hashes(cluster: SimulatedReplicatedCluster, count: int) -> list[str]:
+    """Return the keys of saved hashes of 16 KB, of which no node caches more than one."""
+    keys = [f"hash:{number}" for number in range(count)]
+    for node in cluster.nodes:
+        node.machine.cache_bytes = 20_000
+    for key in keys:
+        cluster.leader().call("HSET", key, "body", VALUE)
+    cluster.advance(0.3)
+    for node in cluster.nodes:
+        assert node.call("SAVE") == b"OK"
+    cluster.advance(2)
+    return keys
+
+
+@pytest.mark.parametrize("form", ["transaction", "script", "pipeline"])
+def test_small_updates_of_cold_hashes_do_not_fill_the_disk(cluster, form):
+    keys = cold_hashes(cluster, 20)
+    leave_room(cluster.nodes, 1_500_000)  # a third of what the updates append
+    cluster.advance(0.3)
+    updates = 15 * [("HINCRBY", key, "views", "1") for key in keys]
+    script = (
+        "for _ = 1, 15 do for n = 0, 19 do redis.call('HINCRBY', 'hash:' .. n, 'views', 1) end end"
+    )
+    requests = {"transaction": ["MULTI", *updates, "EXEC"], "script": [("EVAL", script, "0")]}
+    cluster.leader().pipeline(*requests.get(form, updates))
+    assert_recovers(cluster, [])
+    for node in cluster.nodes:
+        assert node.pipeline(*[("HGET", key, "views") for key in keys]) == [b"15"] * len(keys)
+
+
+def test_a_transaction_whose_values_do_not_fit_is_refused(cluster):
+    keys = cold_hashes(cluster, 60)
+    leave_room(cluster.nodes, 700_000)
+    cluster.advance(0.3)
+    updates = [("HINCRBY", key, "views", "1") for key in keys]
+    refusal = cluster.leader().pipeline("MULTI", *updates, "EXEC")[-1]
+    assert "EXECABORT" in str(refusal)
+    assert "changed values are written whole" in str(refusal)
+    assert cluster.leader().pipeline("MULTI", *updates[:5], "EXEC")[-1] == [1] * 5
+    assert_recovers(cluster, [])
+
+
+def test_the_padding_of_setrange_is_counted(cluster):
+    leave_room(cluster.nodes, 700_000)
+    cluster.advance(0.3)
+    padding = [("SETRANGE", f"key:{number}", "100000", "x") for number in range(10)]
+    assert "No disk space" in str(cluster.leader().pipeline("MULTI", *padding, "EXEC")[-1])
+
+
+def test_deleting_is_a_way_out_after_a_script_has_written_more_than_fits(cluster):
+    cold_hashes(cluster, 1)
+    leave_room(cluster.nodes, 1_000_000)
+    script = "for n = 0, 99 do redis.call('SETRANGE', 'key:' .. n, 16000, 'x') end"
+    assert cluster.leader().call("EVAL", script, "0") is None
+    cluster.advance(6)  # checkpoints fail meanwhile
+    keys = [f"key:{number}" for number in range(100) if number % 5]
+    assert cluster.leader().call("DEL", *keys) == len(keys)
+    assert_recovers(cluster, [])

@@ -7,9 +7,11 @@ import pytest
 import redis
 
 from respkv.clock import SeededRng
+from respkv.replica.snapshots import threshold
 from respkv.replica.snapshots.threshold import auto_log_bytes
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.harness.process import ServerProcess
+from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.log.small_wal import open_wal
 
 MIB = 1 << 20
@@ -52,3 +54,19 @@ def test_only_the_default_threshold_follows_the_size_of_rewritten_values(tmp_pat
         client.set("other", "small")
         client.save()
         assert due_at() == 64 * MIB
+
+
+def test_the_nodes_of_a_group_take_their_routine_checkpoints_in_turn(monkeypatch) -> None:
+    monkeypatch.setattr(threshold, "CHECKPOINT_BYTES_MIN", 2 * MIB)
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "auto") as cluster:
+        leader = cluster.leader()
+        cluster.advance(2)
+        before = [int(node.info("persistence")["aof_rewrites"]) for node in cluster.nodes]
+        for number in range(9):  # just over the threshold
+            leader.call("SET", f"key:{number}", bytes(240_000))
+        counts = []
+        for seconds in (1, 1.5, 1.5):
+            cluster.advance(seconds)
+            now = [int(node.info("persistence")["aof_rewrites"]) for node in cluster.nodes]
+            counts.append(sum([new > old for old, new in zip(before, now, strict=True)]))
+        assert counts == [1, 2, 3]

@@ -27,6 +27,7 @@ class Workload:
         stored = StoredKeyspace(cache_bytes=MIB)
         stored.file_set.volume.file_bytes_min = 64 * MIB
         self.keyspace, self.budget = stored.keyspace, stored.budget
+        self._disk = stored.disk
         self.random = random.Random(1)
         self.seconds = self.other_cpu_seconds = 0.0
         self.watch = CacheWatch(self.budget, lambda: self.seconds, self.cpu, lambda _: memory_bytes)
@@ -34,7 +35,8 @@ class Workload:
         assert not any(self.run(range(keys), writes=True))
 
     def cpu(self):
-        return self.other_cpu_seconds + (self.budget.hits + 2 * self.budget.misses) / WINDOW * 2
+        reads = self._disk.read_bytes / len(VALUE)
+        return self.other_cpu_seconds + (self.budget.hits + 2 * reads) / WINDOW * 2
 
     def run(self, numbers, writes=False, window_seconds=WINDOW_SECONDS, other_cpu_seconds=0):
         """Use these keys, and return the advice after each window."""

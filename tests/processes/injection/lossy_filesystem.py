@@ -155,6 +155,7 @@ class LossyFileSystem(RealFileSystem):
 
     def __init__(self, directory: str) -> None:
         super().__init__()
+        self.read_cached = self._read_cached
         self.mutex = threading.RLock()
         self._created: list[LossyFile] = []  # keeps their contents until the names are durable
         self._contents = Path(
@@ -198,7 +199,7 @@ class LossyFileSystem(RealFileSystem):
         """Open a log segment, like any other file."""
         return self.open(path)
 
-    def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
+    def _read_cached(self, file: File, offset: int, size: int) -> bytes | None:
         """Miss the page cache at random, so that threads read records too."""
         return file.read_at(offset, size) if random.random() < 0.9 else None
 

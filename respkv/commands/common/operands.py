@@ -1,0 +1,62 @@
+"""The source collections of SUNION, ZINTERSTORE and the like, which may be many times the cache."""
+
+from typing import Final
+
+from respkv.errors import WrongType
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.base import Packed
+from respkv.keyspace.types.values import Container, Value, type_name
+
+CACHE_SHARE: Final = 4  # one command brings about this fraction of the cache into it
+
+
+class Operand:
+    """A key's collection, or an absent one. It must not be changed, and does not become dirty."""
+
+    def __init__(self, keyspace: Keyspace, key: bytes, size: int) -> None:
+        self.size = size
+        self.value: Value | None = None  # unpacked, unless it is absent or stays on disk
+        self._keyspace = keyspace
+        self._key = key
+
+    def is_on_disk(self) -> bool:
+        """Return whether each `load` reads it."""
+        return self.size > 0 and self.value is None
+
+    def load(self) -> Value | None:
+        """Return the unpacked value. A handler holds one result at a time, before any change."""
+        value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
+        return value.unpacked() if isinstance(value, Packed) else value
+
+
+def operands_at(keyspace: Keyspace, keys: list[bytes], types: tuple[str, ...]) -> list[Operand]:
+    """Look up each key; a repeated key gives the same object.
+
+    Raises:
+        WrongType: a key holds none of these types.
+    """
+    found: dict[bytes, Operand] = {}
+    room = keyspace.backing.budget.limit_bytes // CACHE_SHARE
+    for key in keys:
+        value = keyspace.glance(key)
+        if value is not None and type_name(value) not in types:
+            raise WrongType
+        if key not in found:
+            operand = found[key] = Operand(keyspace, key, 0 if value is None else len(value))
+            if isinstance(value, Container):
+                is_ready = (
+                    not isinstance(value, Packed) and keyspace.database.get_cached(key) is value
+                )
+                if is_ready or room > 0:
+                    room -= 0 if is_ready else value.unpacked_bytes()
+                    operand.value = _cached(keyspace, key, value if is_ready else None)
+    return [found[key] for key in keys]
+
+
+def _cached(keyspace: Keyspace, key: bytes, known: Container | None) -> Value | None:
+    value = keyspace.database.get(key) if known is None else known
+    if isinstance(value, Packed):
+        return keyspace.unpack(key, value)
+    if isinstance(value, Container):
+        value.heat = 1
+    return value
