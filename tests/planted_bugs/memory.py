@@ -90,9 +90,9 @@ BUGS = [
     ),
     PlantedBug(
         "storage: a burst deletes a checkpoint's file",
-        "storage/volume.py",
-        [("return self._holds[name] > 1", "return False")],
-        test="tests/cluster/failover/test_disk_reserve.py::test_small_updates_of_cold_hashes_do_not_fill_the_disk",
+        "storage/compaction.py",
+        [("file.is_being_saved or ", "")],
+        test="tests/storage/test_store.py::test_a_burst_keeps_the_files_of_written_and_running_checkpoints",
     ),
     PlantedBug(
         "storage: a lookup takes an outdated record",

@@ -4,7 +4,7 @@ from respkv.clock import SeededRng
 from respkv.log.snapshot import original_names
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Work, complete, failure_of
-from respkv.storage.compaction import compacting
+from respkv.storage.compaction import LOW_DEAD_ONE_IN, compact_unsaved, compacting
 from respkv.storage.manifest import read_manifest
 from respkv.storage.store import Store
 from respkv.storage.table import Table
@@ -113,6 +113,10 @@ class Driver:
         if self._compaction.advance(steps):
             self._compaction = None
             complete(self.file_set.deleting())
+
+    def compact_unsaved(self) -> None:
+        """Compact as within a burst, whatever else is running."""
+        compact_unsaved(self.store, self.tables(), LOW_DEAD_ONE_IN)
 
     def check_files(self) -> None:
         """Check that a checkpoint leaves only its own files."""

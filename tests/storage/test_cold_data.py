@@ -203,3 +203,9 @@ def test_many_sources_are_loaded_one_at_a_time(data: ColdData, line: str) -> Non
     assert data.stored.keyspace.database.cached_keys() <= 2
     assert peak < 9 * ELEMENTS * 150  # less than all sources take as objects
     assert (data.call(argv), data.call([b"DUMP", b"new"])) == expected
+
+
+def test_a_write_of_the_wrong_type_pins_nothing(data: ColdData) -> None:
+    for copy in range(COPIES):
+        assert data.call(split(f"LPUSH z:{copy} item")).startswith(b"-WRONGTYPE")
+    assert data.stored.keyspace.database.pinned_bytes() == 0

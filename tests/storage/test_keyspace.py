@@ -75,6 +75,7 @@ class Pair:
             lambda: None: 20,
             lambda: stored.save(steps): 12,
             lambda: stored.compact(steps): 6,
+            stored.compact_unsaved: 3,
             lambda: stored.keyspace.free_some(1 << steps): 4,
             lambda: change_forms(stored.keyspace, lambda: random.random() < 0.5): 2,
             stored.keyspace.used_bytes: 2,

@@ -32,6 +32,7 @@ def act(data: ModelledStore, counts: tuple[int, ...]) -> None:
         lambda: data.compact(steps): 8,
         lambda: data.restart(power_loss=number == 0): 1,
         data.save: 5,
+        data.compact_unsaved: 2,
         data.swap: 1,
         data.end_checkpoint: 1,
         data.check: 1,
@@ -121,6 +122,25 @@ def test_a_checkpoint_opens_under_another_hash_function(monkeypatch: pytest.Monk
         assert COMPILED or table.hash_probe(1) != probe
         data.restart()
         run(data, 30, (1, 20))
+
+
+@pytest.mark.parametrize("steps", [0, 1, 5, 1_000])
+def test_a_burst_keeps_the_files_of_written_and_running_checkpoints(steps: int) -> None:
+    data = ModelledStore(1)
+    data.add(0, 200)
+    data.save()
+    data.change(0, 200)
+    data.save(steps)
+    data.compact(2)
+    data.change(0, 2_000)
+    before = data.store.records.total_bytes
+    data.compact_unsaved()
+    assert data.store.records.total_bytes < before // 2
+    data.check()
+    data.save()
+    data.compact()
+    data.restart()
+    data.check()
 
 
 def test_compaction_keeps_a_table_that_is_added_before_its_first_step() -> None:

@@ -505,8 +505,9 @@ class Cache:
                 continue
             if cached.dirty_in != CLEAN:
                 if not isinstance(cached.value, bytes):
-                    self.resize(cached)
-                    if cached.is_pinned:
+                    # A reported change has pinned a large collection already; a lookup alone does not.
+                    if needs_preloading(cached.value, memory_size(cached.value)):
+                        self.resize(cached)
                         continue
                 elif cached.size > LARGE_BYTES and budget.postpones(cached.value):
                     continue
