@@ -49,13 +49,15 @@ class CachedReader:
         """Like `File.read_at`, but return None rather than wait for the device."""
         fd: int = file.fd
         if self._flag:
-            buffer = self._buffers[size] if size <= REUSED_BYTES_MAX else None
-            if buffer is None:
-                buffer = _Buffer(size)
-                if size <= REUSED_BYTES_MAX:
-                    self._buffers[size] = buffer
             try:
-                count: int = _preadv(fd, buffer.vector, offset, self._flag)
+                if size > REUSED_BYTES_MAX:
+                    content = bytearray(size)
+                    count: int = _preadv(fd, (content,), offset, self._flag)
+                    return bytes(content) if count == size else None
+                buffer = self._buffers[size]
+                if buffer is None:
+                    buffer = self._buffers[size] = _Buffer(size)
+                count = _preadv(fd, buffer.vector, offset, self._flag)
                 return buffer.copy() if count == size else None
             except OSError as error:
                 if error.errno not in _NO_NOWAIT:
