@@ -29,8 +29,8 @@ MODULES = {
     "keyspace/packed/": ("base", "forms", "hash", "list", "set", "zset"),
     "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("listpack", "lzf", "primitives", "stream_entries", "stream_transcoder"),
-    "keyspace/snapshots/": ("chunk_format",),
-    "keyspace/strings/": ("integers",),
+    "keyspace/snapshots/": ("chunk_format", "large_dumps"),
+    "keyspace/strings/": ("dump_reader", "integers"),
     "keyspace/types/": (
         *("document", "encoding_limits", "feed", "field_deadlines", "hash"),
         *("indexed_set", "list", "list_block", "memory_estimate", "set"),

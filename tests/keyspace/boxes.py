@@ -40,12 +40,18 @@ class Box(Container):
         return freed
 
 
+def loading_box(dump):
+    dumped = dump.read_rest()
+    yield len(dumped)
+    return Box(dumped.split(b",") if dumped else [])
+
+
 class BoxType(DataType):
     """In RDB, a module type with one string."""
 
     name = Box.type_name
     since = SEMANTICS
-    loaders = ((Box.type_code, lambda dumped, shared: Box(dumped.split(b",") if dumped else [])),)
+    loaders = ((Box.type_code, loading_box),)
     rdb_kinds = (1 << 60,)
 
     def read_rdb(self, reader, kind, version):

@@ -8,10 +8,16 @@ import pytest
 from respkv.commands.lists import lrange
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.strings.digests import StringHasher
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.list import List, load
+from respkv.keyspace.types.list import List, loading
+from respkv.steps import finish
 from respkv.wire.streamed_reply import StreamedReply
+
+
+def load(dumped, shared=()):
+    return finish(loading(DumpReader(dumped, shared)))
 
 
 def some_items(rng: Random, count: int, kinds: int) -> list[bytes]:

@@ -3,9 +3,11 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.type_table.table import LOADERS
 from respkv.keyspace.types.sorted_ids import BLOCK_MAX, SortedIds
 from respkv.keyspace.types.stream import Stream
+from respkv.steps import finish
 
 LARGEST = 4 * BLOCK_MAX
 runs = st.tuples(st.integers(0, LARGEST), st.integers(1, LARGEST), st.integers(1, 7))
@@ -87,7 +89,7 @@ def test_a_stream_is_a_list_of_entries(
                     if name == "maxlen"
                     else min(remaining, default=number) >= number
                 )
-        loaded = LOADERS[Stream.type_code](stream.dump(), [])
+        loaded = finish(LOADERS[Stream.type_code](DumpReader(stream.dump())))
         for each in (stream, loaded):
             assert isinstance(each, Stream)
             assert each.range(0, last, last + 1) == sorted(expected.items())

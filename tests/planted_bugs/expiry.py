@@ -26,7 +26,7 @@ BUGS = [
     PlantedBug(
         "field deadline is lost in a snapshot",
         "keyspace/type_table/basic.py",
-        [("(EXPIRING_CODE, load_expiring)", "(EXPIRING_CODE, load_hash)")],
+        [("(EXPIRING_CODE, loading_expiring)", "(EXPIRING_CODE, loading_hash)")],
         profile="expiry",
     ),
     PlantedBug(

@@ -8,16 +8,21 @@ The first chunk is the kind (`value_records.py`). The others begin with a tag:
     .  the end of a shared string
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from itertools import chain
+from struct import unpack_from
 from typing import Final
 
-from respkv.keyspace.cache.value_records import LONG, container_head, decode, encode
+from respkv.keyspace.cache.value_records import LONG, container_head, decoding, encode
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
+from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, unpack_items
 from respkv.keyspace.strings.shared import LARGE_BYTES, SharedStrings
 from respkv.keyspace.types.frozen import PIECE_BYTES, Piece
 from respkv.keyspace.types.values import Container, Value
+from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
 from respkv.storage.volume import Volume
 
@@ -88,35 +93,51 @@ class AttachmentReader:
         self._by_file: dict[str, bytes] = {}
         self._shared: dict[bytes, bytes] = {}
 
-    def load(self, name: str) -> Value:
+    def loading(self, name: str) -> Steps[Value]:
         """Return the value in a file; raises like `read_file`."""
-        value = self._by_file.get(name) or _load(read_file(self._volume, name), self._shared)
+        if name in self._by_file:
+            return self._by_file[name]
+        with closing(read_file(self._volume, name)) as chunks:
+            kind = next(chunks)[0]
+            shared: list[bytes] = []
+            payload = DumpReader(b"", shared, self._pieces(chunks, shared))
+            value = yield from decoding(kind, payload)
+            payload.read_rest()  # verifies the end of the file
         if isinstance(value, bytes):
             self._by_file[name] = value
         return value
 
+    def _pieces(self, chunks: Iterator[bytes], shared: list[bytes]) -> Iterator[Piece]:
+        """Yield the payload, and append to `shared`. A chunk waits for the strings it refers to."""
+        waiting: deque[tuple[int, bytes]] = deque()
+        string: list[memoryview] = []
+        for chunk in chunks:
+            if chunk[:1] == b"+":
+                string.append(memoryview(chunk)[1:])
+            elif chunk[:1] == b".":
+                whole = b"".join(string)
+                shared.append(self._shared.setdefault(whole, whole))
+                string.clear()
+            else:
+                waiting.append((_shared_needed(chunk), chunk))
+            while waiting and waiting[0][0] <= len(shared):
+                ready = waiting.popleft()[1]
+                if ready[:1] == b"I":
+                    yield unpack_items(ready, _ITEMS_AT, _item_count(ready), shared)
+                else:
+                    yield ready[1:]
 
-def _load(chunks: Iterator[bytes], known: dict[bytes, bytes]) -> Value:
-    kind = next(chunks)[0]
-    shared: list[bytes] = []
-    string: list[memoryview] = []
-    payload: list[memoryview] = []
-    contents: list[memoryview] = []  # of the packed strings, which follow all of their lengths
-    for chunk in chunks:
-        tag, view = chunk[:1], memoryview(chunk)
-        if tag == b"B":
-            payload += [*contents, view[1:]]
-            contents.clear()
-        elif tag == b"I":
-            end = _ITEMS_AT + 4 * int.from_bytes(view[1:_ITEMS_AT], "little")
-            payload.append(view[_ITEMS_AT:end])
-            contents.append(view[end:])
-        elif tag == b"+":
-            string.append(view[1:])
-        else:
-            whole = b"".join(string)
-            shared.append(known.setdefault(whole, whole))
-            string.clear()
-    whole = b"".join(payload + contents)
-    del payload[:], contents[:]
-    return decode(kind, whole, shared)
+
+def _item_count(chunk: bytes) -> int:
+    return int.from_bytes(chunk[1:_ITEMS_AT], "little")
+
+
+def _shared_needed(chunk: bytes) -> int:
+    """Return how many of the file's shared strings must have been read to unpack a chunk."""
+    sizes = unpack_from(f"<{_item_count(chunk)}I", chunk, _ITEMS_AT) if chunk[:1] == b"I" else ()
+    needed, at = 0, _ITEMS_AT + 4 * len(sizes)
+    for size in sizes if REPLACED in sizes else ():
+        if size == REPLACED:
+            needed = max(needed, int.from_bytes(chunk[at : at + NUMBER_BYTES], "little") + 1)
+        at += NUMBER_BYTES if size == REPLACED else size
+    return needed

@@ -37,6 +37,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.keyspace.types.values import Unloaded, Value
 from respkv.log.damage import LogDamaged
+from respkv.steps import Steps
 from respkv.storage.checkpoint import Checkpoint
 from respkv.storage.damage import RecordLost
 from respkv.storage.records import SMALL_BYTES_MAX, Fetched, size_at
@@ -585,7 +586,7 @@ class Cache:
                     self.will_change(self.by_key[key])
         self._attached_now, self._attached_strings = [], {}
 
-    def preload(self, position: int, attachments: AttachmentReader) -> CachedKey:
+    def preloading(self, position: int, attachments: AttachmentReader) -> Steps[CachedKey]:
         """Cache a flagged key of an opened checkpoint."""
         body = self.table.read(position)
         if body[0] != ATTACHED:
@@ -593,7 +594,7 @@ class Cache:
         key, payload = key_in(body), payload_in(body)
         name = self._attached[key] = payload[WEIGHT_BYTES:].decode()
         try:
-            value = attachments.load(name)
+            value = yield from attachments.loading(name)
         except LogDamaged as damage:
             if self.table.accepts_loss(position, damage):
                 raise RecordLost(damage, key, position) from None

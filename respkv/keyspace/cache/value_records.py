@@ -16,6 +16,7 @@ from typing import Final
 
 from respkv.keyspace.packed.base import PACKED_BYTES, Packed
 from respkv.keyspace.packed.forms import PACKED_FORMS, packed_if_small
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
@@ -23,6 +24,7 @@ from respkv.keyspace.type_table.table import LOADERS, TYPE_NAMES
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.values import Container, Unloaded, Value
+from respkv.steps import Steps, finish
 
 STRING: Final = 0
 MUTABLE: Final = 64  # a string that was changed in place
@@ -105,10 +107,17 @@ def decode(kind: int, payload: bytes, shared: Sequence[bytes]) -> Value:
         return PACKED_FORMS[kind - PACKED](payload)
     if kind == MUTABLE:
         return bytearray(payload)
+    return finish(decoding(kind, DumpReader(payload, shared)))
+
+
+def decoding(kind: int, payload: DumpReader) -> Steps[Value]:
+    """Like `decode`, in steps if the value is a large container."""
     if kind == LONG:
-        return unpack_long(payload, shared)
-    value = LOADERS[kind](payload[_CONTAINER.size :], shared)
-    _, elements, element_bytes = _CONTAINER.unpack_from(payload)
+        return unpack_long(payload)
+    if kind in (STRING, MUTABLE) or kind >= PACKED:
+        return decode(kind, payload.read_rest(), ())
+    _, elements, element_bytes = payload.unpack(_CONTAINER)
+    value = yield from LOADERS[kind](payload)
     value.set_high_water_marks(elements, element_bytes)
     return value
 

@@ -1,6 +1,6 @@
 """Chooses the packed form for a value of any type, in memory or in a dump."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Final
 
 from respkv.keyspace.packed.base import Packed
@@ -8,7 +8,6 @@ from respkv.keyspace.packed.hash import PackedHash, load_hash, pack_hash
 from respkv.keyspace.packed.list import PackedList, load_list, new_packed_list
 from respkv.keyspace.packed.set import PackedSet, load_set, pack_set
 from respkv.keyspace.packed.zset import PackedZSet, load_zset, pack_zset
-from respkv.keyspace.type_table.table import LOADERS
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
@@ -45,12 +44,10 @@ def packed_if_small(value: Value) -> Value:
     return value if packed is None else packed
 
 
-def load_container(type_code: int, dumped: bytes, shared: Sequence[bytes]) -> Container:
-    """Return the container that a dump describes; a small one is copied into its packed form."""
+def packed_from_dump(type_code: int, dumped: bytes) -> Packed | None:
+    """Return the container that a dump describes, if it has a packed form."""
     loader = _PACKED_LOADERS.get(type_code)
     # The dumps of these types begin with their count, u32.
     if loader is not None and 0 < dumped[0] <= SMALL_ELEMENTS and dumped[1:4] == b"\0\0\0":
-        packed = loader(dumped, dumped[0])
-        if packed is not None:
-            return packed
-    return LOADERS[type_code](dumped, shared)
+        return loader(dumped, dumped[0])
+    return None

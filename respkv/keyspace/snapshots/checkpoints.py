@@ -92,7 +92,8 @@ def opening_checkpoint(
         yield from database.deadlines.indexing()
         for position in (yield from store.indexing(table)):
             try:
-                database.count(database.cache.preload(position, attachments))
+                cached = yield from database.cache.preloading(position, attachments)
+                database.count(cached)
             except RecordLost:
                 pass
             except (LogDamaged, RecordDamaged) as error:

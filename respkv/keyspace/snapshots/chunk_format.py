@@ -21,7 +21,7 @@ A chunk is one kind byte and a body, little endian throughout:
     shared     T  the next string that is referenced more than once; see `strings/packed.py`
     long       L  db u32, key length u32, key, the blocks of a string that was changed in
                   place; see `strings/shared.py`
-    part       +  a prefix of the next chunk
+    part       +  a prefix of the next chunk; a large container comes in many
 
 The last three are written only where needed, so other dumps keep their old form. Chunks of a
 database follow the order of its keys; deadlines follow the order of their buckets.
@@ -35,13 +35,18 @@ from struct import Struct, pack, unpack_from
 from typing import Final
 
 from respkv.errors import InvariantViolation
+from respkv.keyspace.cache.value_records import needs_attachment
 from respkv.keyspace.database import Database
-from respkv.keyspace.packed.forms import load_container
+from respkv.keyspace.packed.forms import packed_from_dump
+from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
 from respkv.keyspace.strings.digests import StringHasher
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
+from respkv.keyspace.type_table.table import LOADERS
 from respkv.keyspace.types.values import Container
+from respkv.steps import Steps, finish
 
 VERSION: Final = 1
 CHUNK_BYTES: Final = 64 << 10
@@ -63,9 +68,12 @@ class Digest:
         self._hash = blake2b(digest_size=32)
 
     def add(self, chunk: bytes) -> None:
-        """Add the next chunk to the hash."""
-        self._hash.update(b"%d\n" % len(chunk))
-        self._hash.update(chunk)
+        """Add the next chunk. A large one may come as `#` and its size, then `=` and each piece."""
+        if chunk[:1] in (b"#", b"="):
+            self._hash.update(chunk[1:])
+        else:
+            self._hash.update(b"%d\n" % len(chunk))
+            self._hash.update(chunk)
 
     def value(self) -> bytes:
         """Return the hash of all chunks added so far."""
@@ -170,12 +178,27 @@ def key_chunks(
             yield _strings(db, keys, values, packer)
             keys, values, size = [], [], 0
         if isinstance(value, Container):
-            head = _CONTAINER.pack(b"C", db, value.dump_code(), len(key))
-            yield head + key + value.dump(packer)
+            head = _CONTAINER.pack(b"C", db, value.dump_code(), len(key)) + key
+            if needs_attachment(value, value.memory_bytes()):
+                yield from _large_container(head, value, packer)
+            else:
+                yield head + value.dump(packer)
         elif packer.is_long(value):
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
     if keys:
         yield _strings(db, keys, values, packer)
+
+
+def _large_container(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:
+    if isinstance(packer, SharedStrings):
+        yield from filter(None, as_parts(shared_pieces(head, value, packer)))
+    elif isinstance(packer, StringHasher):
+        size, pieces = hashed_pieces(head, value, packer)
+        yield b"#%d\n" % size
+        for piece in pieces:
+            yield b"=" + piece
+    else:
+        yield head + value.dump(packer)
 
 
 class Reader:
@@ -197,6 +220,22 @@ class Reader:
             self._parts = []
         return chunk
 
+    def begins_large_container(self, chunk: bytes) -> bool:
+        """Return whether a chunk is for `reading_container`, instead of `join` and `read`."""
+        if self._parts:
+            return False
+        return chunk[:2] == b"+C" or (chunk[:1] == b"C" and len(chunk) > CHUNK_BYTES)
+
+    def reading_container(self, chunk: bytes, chunks: Iterator[bytes]) -> Steps[None]:
+        """Load the container that begins in `chunk`; its further parts are taken from `chunks`."""
+        dump = DumpReader(b"", self._shared, _joined_lazily(chunk, chunks))
+        _, db, type_code, key_size = dump.unpack(_CONTAINER)
+        key = dump.read(key_size)
+        value = yield from LOADERS[type_code](dump)
+        dump.read_rest()
+        self._databases[db].load(key, value)
+        yield dump.step(at_least=0)
+
     def read(self, chunk: bytes) -> None:
         """Load a complete chunk."""
         kind = chunk[:1]
@@ -206,7 +245,10 @@ class Reader:
         elif kind == b"C":
             _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
             start = _CONTAINER.size + key_size
-            value = load_container(type_code, chunk[start:], self._shared)
+            dumped = chunk[start:]
+            value: Container | None = packed_from_dump(type_code, dumped)
+            if value is None:
+                value = finish(LOADERS[type_code](DumpReader(dumped, self._shared)))
             databases[db].load(chunk[_CONTAINER.size : start], value)
         elif kind == b"D":
             _, db, count = _COUNTED.unpack_from(chunk)
@@ -219,10 +261,17 @@ class Reader:
         elif kind == b"L":
             _, db, key_size = _LONG.unpack_from(chunk)
             start = _LONG.size + key_size
-            long = unpack_long(chunk[start:], self._shared)
+            long = unpack_long(DumpReader(chunk[start:], self._shared))
             databases[db].load(chunk[_LONG.size : start], long)
         else:
             raise InvariantViolation(f"the snapshot has a chunk of unknown kind {kind!r}")
+
+
+def _joined_lazily(chunk: bytes, chunks: Iterator[bytes]) -> Iterator[bytes]:
+    while chunk[:1] == b"+":
+        yield chunk[1:]
+        chunk = next(chunks, b"")
+    yield chunk
 
 
 def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer: Packer) -> bytes:

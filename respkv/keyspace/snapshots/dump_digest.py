@@ -27,12 +27,18 @@ class DumpDigest:
         self._hashes = StringHasher()
         self._db = 0
         self._position = 0  # of the next chunk's first key
-        self._has_parts = False
+        self._is_in_container = False
+        self._has_parts = False  # of a chunk of another kind
 
     def add(self, chunk: bytes) -> None:
         """Add the dump's next chunk."""
         kind = chunk[:1]
-        if self._has_parts or kind == b"+":
+        if self._is_in_container:
+            self._is_in_container = kind == b"+"
+        elif chunk[:2] == b"+C" and not self._has_parts:
+            self._is_in_container = True
+            self._add_keys(chunk[1:], 1, False)
+        elif self._has_parts or kind == b"+":
             self._has_parts = True
         elif kind == b"S":
             count = _STRINGS.unpack_from(chunk)[2]
@@ -46,7 +52,7 @@ class DumpDigest:
             self._digest.add(chunk)
 
     def value(self) -> bytes:
-        """Return the digest. A chunk that was cut into parts is too rare to avoid a second walk."""
+        """Return the digest. Only containers come in parts often enough to avoid a second walk."""
         return state_digest(self._keyspace) if self._has_parts else self._digest.value()
 
     def _add_keys(self, chunk: bytes, count: int, is_verbatim: bool) -> None:

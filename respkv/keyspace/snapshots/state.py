@@ -34,7 +34,7 @@ def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
 
 
 def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
-    """Return the state as chunks, each about 64 KiB or one large value.
+    """Return the state as chunks, each about 64 KiB, one value, or a part of a large container.
 
     Every node that knows the semantics of the last entry can load them.
     Nothing may change the keyspace while the iterator is in use.
@@ -87,16 +87,20 @@ def load_state(chunks: Iterable[bytes], backing: Backing | None = None) -> Keysp
 def load_state_incrementally(
     chunks: Iterable[bytes], backing: Backing | None = None
 ) -> Steps[Keyspace]:
-    """Like `load_state`, but incrementally: one chunk per step."""
+    """Like `load_state`, but incrementally: at most one chunk per step."""
     keyspace: Keyspace | None = None
     reader = chunk_format.Reader([])
-    for chunk in chunks:
+    unread = iter(chunks)
+    for chunk in unread:
         if keyspace is None:
             now_ms, databases, counters = chunk_format.read_header(chunk)
             keyspace = Keyspace(databases, backing)
             keyspace.now_ms = keyspace.context.leader_ms = now_ms
             keyspace.load_counters(counters)
             reader = chunk_format.Reader(keyspace.databases)
+        elif reader.begins_large_container(chunk):
+            yield from reader.reading_container(chunk, unread)
+            continue
         elif joined := reader.join(chunk):
             if section := _SECTION_OF_TAG.get(joined[:1]):
                 section.load(keyspace, joined)

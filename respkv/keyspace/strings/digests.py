@@ -13,6 +13,7 @@ from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, ZERO_BL
 from respkv.keyspace.strings.packed import Packer, pack_items
 
 PLAIN_BYTES_MAX: Final = 512  # shorter strings enter the digest verbatim
+HASH_BYTES: Final = 32
 CACHED_BYTES_MIN: Final = 4 << 10  # hashes of longer strings are cached, as they may be shared
 KEPT_BYTES_MAX: Final = 64 << 20
 
@@ -40,8 +41,12 @@ class StringHasher(Packer):
         contents: list[bytes] = []
         for part in parts:
             sizes.append(pack(f"<{len(part)}Q", *map(len, part)))
-            contents.append(b"".join(map(self._inline_or_hash, part)))
+            contents.append(self.contents(part))
         return b"".join(sizes + contents)
+
+    def contents(self, items: list[bytes]) -> bytes:
+        """Return what follows the lengths in `pack`."""
+        return b"".join([self._inline_or_hash(item) for item in items])
 
     def is_long(self, value: bytes | bytearray | LongString) -> bool:
         return len(value) > LONG_BYTES
@@ -95,7 +100,7 @@ class StringHasher(Packer):
 
 
 def _hash(value: bytes | bytearray) -> bytes:
-    return blake2b(value, digest_size=32).digest()
+    return blake2b(value, digest_size=HASH_BYTES).digest()
 
 
 def _of_block(block: bytes | bytearray) -> bytes:

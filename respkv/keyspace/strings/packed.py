@@ -1,6 +1,6 @@
 """Serializes a sequence of byte strings for snapshots: all lengths first, then all bytes."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from io import BytesIO
 from struct import pack, unpack_from
 from typing import Final
@@ -63,24 +63,11 @@ def unpack_items(packed: bytes, at: int, count: int, shared: Sequence[bytes] = (
     """Return `count` items packed at offset `at`; references index into `shared`."""
     source = BytesIO(packed)  # copies nothing, and splits in a third of the time of slicing
     source.seek(at + 4 * count)
-    return _read(source, unpack_from(f"<{count}I", packed, at), shared)
+    return read_items(source, unpack_from(f"<{count}I", packed, at), shared)
 
 
-def unpack_parts(
-    packed: bytes, at: int, count: int, shared: Sequence[bytes]
-) -> Iterator[list[bytes]]:
-    """Like `unpack_items`, but yield the items in parts, and deduplicate repetitive parts."""
-    source = BytesIO(packed)
-    source.seek(at + 4 * count)
-    for first in range(0, count, SHARED_AT_ONCE):
-        sizes = unpack_from(f"<{min(SHARED_AT_ONCE, count - first)}I", packed, at + 4 * first)
-        items = _read(source, sizes, shared)
-        if len(items) == SHARED_AT_ONCE:
-            share_equal(items, 0)
-        yield items
-
-
-def _read(source: BytesIO, sizes: tuple[int, ...], shared: Sequence[bytes]) -> list[bytes]:
+def read_items(source: BytesIO, sizes: Sequence[int], shared: Sequence[bytes]) -> list[bytes]:
+    """Return the items that have these packed lengths, and whose bytes come next in `source`."""
     if not (shared and REPLACED in sizes):
         return list(map(source.read, sizes))
     return [

@@ -8,8 +8,9 @@ from struct import Struct, pack, unpack_from
 from sys import getrefcount
 from typing import Final
 
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString, of_blocks
-from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, Packer, pack_items, unpack_items
+from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, Packer, pack_items
 
 SHORT_BYTES: Final = 64  # shorter strings are not worth a reference
 LARGE_BYTES: Final = 64 << 10
@@ -71,6 +72,18 @@ class SharedStrings(Packer):
                 parts.append(item)
         return b"".join((pack(f"<{len(sizes)}I", *sizes), *parts))
 
+    def contents(self, items: list[bytes], lengths: bytes) -> bytes:
+        """Return what followed the packed `lengths` in an earlier `pack` of these items."""
+        sizes = unpack_from(f"<{len(items)}I", lengths)
+        if REPLACED not in sizes:
+            return b"".join(items)
+        return b"".join(
+            [
+                self.number(item).to_bytes(NUMBER_BYTES, "little") if size == REPLACED else item
+                for item, size in zip(items, sizes, strict=True)
+            ]
+        )
+
     def pack_reference(self, item: bytes) -> bytes:
         """Like `pack` for one item, which counts as shared."""
         return pack("<I", REPLACED) + self.number(item).to_bytes(NUMBER_BYTES, "little")
@@ -88,10 +101,9 @@ class SharedStrings(Packer):
         return _LONG.pack(len(value), base, len(numbers)) + pack(f"<{len(numbers)}I", *numbers)
 
 
-def unpack_long(packed: bytes, shared: Sequence[bytes]) -> LongString:
+def unpack_long(dump: DumpReader) -> LongString:
     """Return the string that `pack_long` described."""
-    size, base, count = _LONG.unpack_from(packed)
-    numbers = unpack_from(f"<{count}I", packed, _LONG.size)
-    blocks = unpack_items(packed, _LONG.size + 4 * count, count, shared)
-    base_string = shared[base - 1] if base else b""
-    return of_blocks(dict(zip(numbers, blocks, strict=True)), size, base_string)
+    size, base, count = dump.unpack(_LONG)
+    blocks = dict(zip(dump.numbers("I", count), dump.strings(count), strict=True))
+    dump.read_rest()  # an attachment has its shared strings after their references
+    return of_blocks(blocks, size, dump.shared[base - 1] if base else b"")

@@ -5,7 +5,7 @@ or a string. Its *content* is the plain data of its neutral form (`rdb/values.py
 the tools work, so that they build no indexes.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from hashlib import sha1
 from typing import Any, Final
 
@@ -15,13 +15,15 @@ from respkv.keyspace.rdb.primitives import (
 )
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.types.values import Container, Value
+from respkv.steps import Steps
 
 PIECE_BYTES: Final = 1 << 20  # the size of the commands that build a large value
 
 Command = tuple[bytes | int | float, ...]
 Dump = Callable[[Neutral], bytes]  # returns a payload for RESTORE that the target can read
-Loader = Callable[[bytes, Sequence[bytes]], Container]  # takes a dump and the shared strings
+Loader = Callable[[DumpReader], Steps[Container]]  # it yields no step for a small dump
 Text = Callable[[bytes], Any]  # converts a string for JSON
 
 

@@ -29,15 +29,16 @@ from respkv.keyspace.type_table.base import (
     mixed,
 )
 from respkv.keyspace.types.field_deadlines import NEVER
-from respkv.keyspace.types.hash import EXPIRING_CODE, Hash, load_expiring
-from respkv.keyspace.types.hash import load as load_hash
+from respkv.keyspace.types.hash import EXPIRING_CODE, Hash, loading_expiring
+from respkv.keyspace.types.hash import loading as loading_hash
 from respkv.keyspace.types.list import List
-from respkv.keyspace.types.list import load as load_list
+from respkv.keyspace.types.list import loading as loading_list
 from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.set import load as load_set
+from respkv.keyspace.types.set import loading as loading_set
 from respkv.keyspace.types.values import StringValue
 from respkv.keyspace.types.zset import ZSet, zset_of
-from respkv.keyspace.types.zset import load as load_zset
+from respkv.keyspace.types.zset import loading as loading_zset
+from respkv.steps import finish
 
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
 
@@ -101,7 +102,7 @@ class ListType(_Collection):
     """The content is a list of bytes."""
 
     name = List.type_name
-    loaders = ((List.type_code, load_list),)
+    loaders = ((List.type_code, loading_list),)
     rdb_kinds = (rdb.LIST, rdb.LIST_ZIPLIST, rdb.LIST_QUICKLIST, rdb.LIST_QUICKLIST_2)
     object_type = 1
     add_command = b"RPUSH"
@@ -126,7 +127,7 @@ class SetType(_Collection):
     """The content is a list of bytes."""
 
     name = Set.type_name
-    loaders = ((Set.type_code, load_set),)
+    loaders = ((Set.type_code, loading_set),)
     rdb_kinds = (rdb.SET, rdb.SET_INTSET, rdb.SET_LISTPACK)
     object_type = 2
     add_command = b"SADD"
@@ -158,7 +159,7 @@ class ZSetType(_Collection):
     """The content is [(member, score), ...]."""
 
     name = ZSet.type_name
-    loaders = ((ZSet.type_code, load_zset),)
+    loaders = ((ZSet.type_code, loading_zset),)
     rdb_kinds = (rdb.ZSET_2, rdb.ZSET, rdb.ZSET_ZIPLIST, rdb.ZSET_LISTPACK)
     object_type = 3
     add_command = b"ZADD"
@@ -206,7 +207,7 @@ class HashType(_Collection):
     """The content is [field, value, ...], or an `ExpiringHash` if a field has a deadline."""
 
     name = Hash.type_name
-    loaders = ((Hash.type_code, load_hash), (EXPIRING_CODE, load_expiring))
+    loaders = ((Hash.type_code, loading_hash), (EXPIRING_CODE, loading_expiring))
     rdb_kinds = (
         *(rdb.HASH, rdb.HASH_ZIPMAP, rdb.HASH_ZIPLIST, rdb.HASH_LISTPACK),
         *hashes.EXPIRING_HASH_TYPES,
@@ -238,7 +239,7 @@ class HashType(_Collection):
         if hash_.set_all(items) * 2 != len(items):
             raise BadDataFormat
         if isinstance(content, ExpiringHash):
-            hash_.ensure_deadlines().set_all(array("Q", content.deadlines))
+            finish(hash_.ensure_deadlines().setting_all(array("Q", content.deadlines)))
         return hash_
 
     def content_of(self, value: Hash, now_ms: int) -> Fields:

@@ -9,7 +9,7 @@ from respkv.keyspace.rdb.memory_estimate import estimate_memory
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
 from respkv.keyspace.rdb.values import MODULE, STRING
 from respkv.keyspace.type_table.base import DataType, Text
-from respkv.keyspace.types.document import DOCUMENT_BYTES, Document, canonical, load
+from respkv.keyspace.types.document import DOCUMENT_BYTES, Document, canonical, loading
 from respkv.semantics import JSON_SEMANTICS
 
 ENCODING: Final = 3  # the one in which a value is a single string
@@ -22,7 +22,7 @@ _END: Final = 0
 class DocumentType(DataType):
     name = Document.type_name
     since = JSON_SEMANTICS
-    loaders = ((Document.type_code, load),)
+    loaders = ((Document.type_code, loading),)
     rdb_kinds = (MODULE_ID,)
     read_command = ("JSON.GET",)
     replies_array = False

@@ -16,7 +16,7 @@ from respkv.keyspace.type_table.base import (
     mixed,
 )
 from respkv.keyspace.type_table.basic import fields_as_json
-from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Stream, load
+from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Stream, loading
 from respkv.keyspace.types.stream_groups import Consumer, Delivery, Group, hashed_id
 
 
@@ -24,7 +24,7 @@ class StreamType(DataType):
     """The content is a `NeutralStream`."""
 
     name = Stream.type_name
-    loaders = ((Stream.type_code, load), (EXTENDED_CODE, load))
+    loaders = ((Stream.type_code, loading), (EXTENDED_CODE, loading))
     rdb_kinds = streams.STREAM_TYPES
     object_type = 6
     read_command = ("XRANGE", "-", "+")

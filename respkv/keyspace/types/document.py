@@ -6,14 +6,15 @@ which RESPKV.ONCE stores. The commands are in the package `respkv.json`.
 
 import sys
 from array import array
-from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any, ClassVar, Final
 
 from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.values import Container
+from respkv.steps import Steps
 
 DEPTH_MAX: Final = 128
 BYTES_MAX: Final = 32 << 20
@@ -169,6 +170,9 @@ class _ParsedDocuments:
 _parsed: Final = _ParsedDocuments()
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Document:
+def loading(dump: DumpReader) -> Steps[Document]:
     """Undo `Document.dump`."""
-    return Document(dumped)
+    document = Document(dump.read_rest())
+    if size := dump.step():
+        yield size
+    return document

@@ -6,9 +6,11 @@ from itertools import chain
 from struct import Struct
 from typing import Final
 
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream import load as load_stream
+from respkv.keyspace.types.stream import loading as loading_stream
+from respkv.steps import finish
 
 FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `snapshots/feed_streams.py`
 # Events about a whole database. Their key is empty, and prefixes do not apply to them.
@@ -101,5 +103,5 @@ class Feed:
         _, self.keep, horizon, count, size = _HEADER.unpack_from(chunk)
         names = unpack_items(chunk, _HEADER.size, count)
         self.name, self.prefixes = names[0], names[1:]
-        self.stream = load_stream(chunk[_HEADER.size + size :])
+        self.stream = finish(loading_stream(DumpReader(chunk[_HEADER.size + size :])))
         self.stream.horizon = int.from_bytes(horizon, "big")

@@ -9,7 +9,8 @@ from array import array
 from typing import Final
 
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
-from respkv.keyspace.types.zset_index import ScoreIndex
+from respkv.keyspace.types.zset_index import SORTED_AT_ONCE, ScoreIndex
+from respkv.steps import Steps, finish
 
 NEVER: Final = (1 << 64) - 1  # the deadline of a field that has none
 UNSORTED_MAX: Final = 16  # fields; a sorted index takes 700 bytes, and scanning these 1 µs
@@ -49,17 +50,17 @@ class FieldDeadlines:
             if self._sorted is not None:
                 self._sorted.add(float(deadline_ms), self._fields.items[position])
 
-    def set_all(self, by_position: "array[int]") -> None:
+    def setting_all(self, by_position: "array[int]") -> Steps[None]:
         """Replace the deadlines of all fields."""
         self.by_position = by_position
         self.count = len(by_position) - by_position.count(NEVER)
         if self._sorted is not None:
-            self._sort()
+            yield from self._sorting()
 
     def fields_added(self, count: int) -> None:
         """Follow the hash, which has appended `count` fields."""
         if self._sorted is None and len(self._fields) > UNSORTED_MAX:
-            self._sort()
+            finish(self._sorting())
         self.by_position.extend([NEVER] * count)
 
     def field_removed(self, field: bytes, position: int) -> None:
@@ -121,8 +122,14 @@ class FieldDeadlines:
             if self._sorted is not None:
                 self._sorted.remove(float(deadline_ms), field)
 
-    def _sort(self) -> None:
-        times, fields = self.by_position, self._fields.items
-        expiring = [at for at in range(len(times)) if times[at] != NEVER]
+    def _sorting(self) -> Steps[None]:
+        times: array[float] = array("d")
+        expiring: list[bytes] = []
+        for at, deadline_ms in enumerate(self.by_position):
+            if deadline_ms != NEVER:
+                times.append(deadline_ms)
+                expiring.append(self._fields.items[at])
+            if not (at + 1) % SORTED_AT_ONCE:
+                yield 0
         self._sorted = ScoreIndex()
-        self._sorted.update([float(times[at]) for at in expiring], [fields[at] for at in expiring])
+        yield from self._sorted.filling(times, expiring)

@@ -1,19 +1,20 @@
 """The hash type: fields and values in parallel dense lists."""
 
-from array import array
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack
-from struct import pack, unpack_from
+from struct import pack
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
-from respkv.keyspace.types.frozen import Column, Piece, dump_columns
+from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
 from respkv.keyspace.types.memory_estimate import strings_overhead
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container, Value
+from respkv.steps import Steps
 
 HASH_BYTES: Final = 420  # an empty one
 EXPIRING_CODE: Final = 6  # of a dump that ends with the deadlines, u64 for each field
@@ -166,6 +167,10 @@ class Hash(Container):
         head, columns = self._dump_layout()
         return dump_columns(head, columns, packer)
 
+    def pieces(self) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return FrozenColumns(head, columns).pieces()
+
     def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
         head, columns = self._dump_layout()
         return self.fields.freeze(head, columns, thaw)
@@ -203,22 +208,25 @@ def hash_encoding(peak_entries: int, peak_item_bytes: int, limits: Limits) -> by
     return b"listpack"
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
+def loading(dump: DumpReader) -> Steps[Hash]:
     """Return the hash that `Hash.dump` described."""
-    (count,) = unpack_from("<I", dumped)
-    items = unpack_items(dumped, 4, 2 * count, shared)
     hash_ = Hash()
-    hash_.fields.extend(items[:count])
-    hash_.values = items[count:]
-    hash_.payload_bytes = sum(map(len, items))
-    hash_.peak_entries = count
-    hash_.peak_item_bytes = max(map(len, items))
+    count = hash_.peak_entries = int.from_bytes(dump.read(4), "little")
+    for items in dump.parts(2 * count):
+        fields = count - len(hash_.fields)
+        if fields:
+            hash_.fields.extend(items[:fields])
+        hash_.values += items[fields:]
+        sizes = list(map(len, items))
+        hash_.payload_bytes += sum(sizes)
+        hash_.peak_item_bytes = max(hash_.peak_item_bytes, max(sizes))
+        if size := dump.step():
+            yield size
     return hash_
 
 
-def load_expiring(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
-    """Like `load`, for a dump with deadlines."""
-    hash_ = load(dumped, shared)
-    deadlines = unpack_from(f"<{len(hash_)}Q", dumped, len(dumped) - 8 * len(hash_))
-    hash_.ensure_deadlines().set_all(array("Q", deadlines))
+def loading_expiring(dump: DumpReader) -> Steps[Hash]:
+    """Like `loading`, for a dump with deadlines."""
+    hash_ = yield from loading(dump)
+    yield from hash_.ensure_deadlines().setting_all(dump.numbers("Q", len(hash_)))
     return hash_

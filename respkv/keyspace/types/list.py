@@ -1,17 +1,19 @@
 """The list type: a sequence of blocks, similar to Redis' quicklist."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack
-from struct import pack, unpack_from
+from struct import pack
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_parts
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import SHARED_AT_ONCE, VERBATIM_PACKER, Packer, share_equal
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.frozen import PIECE_ITEMS, FrozenParts, Piece
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
+from respkv.steps import Steps
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
 LIST_BYTES: Final = 200
@@ -320,6 +322,9 @@ class List(Container):
         longest = max([max(map(len, block.items), default=0) for block in self._blocks])
         return head + packer.pack_parts(self.parts(), longest)
 
+    def pieces(self) -> Iterator[Piece]:
+        return _pieces(self._dump_head(), iter(self._blocks))
+
     def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
         self._frozen = FrozenParts(self._blocks, Block.copy)
         thaw.callback(self._thaw)
@@ -372,10 +377,14 @@ def without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[byt
     return remaining if left else remaining[::-1]
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> List:
+def loading(dump: DumpReader) -> Steps[List]:
     """Return the list that `List.dump` described."""
-    (count,) = unpack_from("<I", dumped)
+    count = int.from_bytes(dump.read(4), "little")
     list_ = List()
-    for items in unpack_parts(dumped, 4, count, shared):
+    for items in dump.parts(count):
+        if count >= SHARED_AT_ONCE:
+            share_equal(items, 0)
         list_.push(items, left=False)
+        if size := dump.step():
+            yield size
     return list_

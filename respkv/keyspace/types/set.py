@@ -1,16 +1,18 @@
 """The set type: distinct byte strings at dense positions."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from struct import Struct
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import Column, Piece, dump_columns
+from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.steps import Steps
 
 SET_BYTES: Final = 320  # an empty one
 DIGITS_MAX: Final = 19  # of a 64-bit integer
@@ -140,6 +142,10 @@ class Set(Container):
         head, columns = self._dump_layout()
         return dump_columns(head, columns, packer)
 
+    def pieces(self) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return FrozenColumns(head, columns).pieces()
+
     def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
         head, columns = self._dump_layout()
         return self.members.freeze(head, columns, thaw)
@@ -187,11 +193,13 @@ def all_integers(members: list[bytes]) -> bool:
     return True
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Set:
+def loading(dump: DumpReader) -> Steps[Set]:
     """Return the set that `Set.dump` described."""
     set_ = Set()
-    count, set_.peak_entries, set_.only_integers = DUMP_HEADER.unpack_from(dumped)
-    members = unpack_items(dumped, DUMP_HEADER.size, count, shared)
-    set_.members.extend(members)
-    set_.payload_bytes = sum(map(len, members))
+    count, set_.peak_entries, set_.only_integers = dump.unpack(DUMP_HEADER)
+    for members in dump.parts(count):
+        set_.members.extend(members)
+        set_.payload_bytes += sum(map(len, members))
+        if size := dump.step():
+            yield size
     return set_

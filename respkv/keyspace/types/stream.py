@@ -5,19 +5,21 @@ then within one, so access stays fast as the stream grows.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from itertools import chain
 from struct import Struct
 from typing import ClassVar, Final
 
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.frozen import FrozenParts, joined
-from respkv.keyspace.types.stream_groups import UNKNOWN, Group, GroupDump, hashed_id, load_group
+from respkv.keyspace.types.stream_groups import UNKNOWN, Group, GroupDump, hashed_id, loading_group
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
-from respkv.keyspace.types.stream_producers import Producers, load_producers
+from respkv.keyspace.types.stream_producers import Producers, loading_producers
 from respkv.keyspace.types.values import Container
+from respkv.steps import Steps, finish
 
 EXTENDED_CODE: Final = 7  # the type code of a dump with state that semantics before 5 lack
 STREAM_BYTES: Final = 450  # an empty one
@@ -349,7 +351,7 @@ class Stream(Container):
         other.max_deleted_id = self.max_deleted_id
         other.groups = {name: each.copy() for name, each in self.groups.items()}
         if self.producers is not None:
-            other.producers = load_producers(self.producers.dump(), 0)
+            other.producers = finish(loading_producers(DumpReader(self.producers.dump())))
         other._nodes_bytes = self._nodes_bytes
         return other
 
@@ -361,9 +363,12 @@ class Stream(Container):
         return EXTENDED_CODE if self._has_extension() else self.type_code
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
+        return b"".join(self.pieces())
+
+    def pieces(self) -> Iterator[bytes]:
         groups = [GroupDump(group) for group in self.groups.values()]
         producers = [] if self.producers is None else [self.producers.dump()]
-        return b"".join(self._pieces([node.dump() for node in self.nodes], groups, producers))
+        return self._pieces(map(Node.dump, self.nodes), groups, producers)
 
     def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
         self._frozen = FrozenParts(self.nodes, Node.copy)
@@ -411,27 +416,30 @@ class Stream(Container):
         return 0 if self.producers is None else self.producers.free_some(items)
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
+def loading(dump: DumpReader) -> Steps[Stream]:
     """Return the stream that `Stream.dump` described."""
     stream = Stream()
-    first, last, deleted, stream.entries_added, nodes, groups = _HEADER.unpack_from(dumped)
+    first, last, deleted, stream.entries_added, nodes, groups = dump.unpack(_HEADER)
     stream.first_id = int.from_bytes(first, "big")
     stream.last_id = int.from_bytes(last, "big")
     stream.max_deleted_id = int.from_bytes(deleted, "big")
-    at = _HEADER.size
     for _ in range(nodes):
         if stream.nodes:
             stream._nodes_bytes += stream.nodes[-1].memory_bytes()
-        node, at = load_node(dumped, at)
+        node = load_node(dump)
         stream.nodes.append(node)
         stream.firsts.append(node.first)
         stream.length += node.live
+        if size := dump.step():
+            yield size
     for _ in range(groups):
-        group, at = load_group(dumped, at)
+        group = yield from loading_group(dump)
         stream.groups[group.name] = group
-    if at < len(dumped):
+        if size := dump.step():
+            yield size
+    if not dump.is_at_end():
         for group in stream.groups.values():
-            at = group.load_extension(dumped, at)
-    if at < len(dumped):
-        stream.producers = load_producers(dumped, at)
+            yield from group.loading_extension(dump)
+    if not dump.is_at_end():
+        stream.producers = yield from loading_producers(dump)
     return stream

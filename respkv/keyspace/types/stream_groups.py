@@ -2,11 +2,13 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
-from struct import Struct, pack, unpack_from
+from struct import Struct, pack
 from typing import Final
 
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import pack_items
 from respkv.keyspace.types.sorted_ids import SortedIds
+from respkv.steps import Steps, finish
 
 UNKNOWN: Final = -1  # the number of entries read cannot be determined
 NEVER: Final = -1  # the active time of a consumer that has not been given an entry
@@ -16,6 +18,7 @@ AGE_KEY_BYTES: Final = 72
 CONSUMER_BYTES: Final = 600
 REBUILT_AT: Final = 1_000  # entries; removing this many one by one costs more than a pass over all
 PIECE_ENTRIES: Final = 1_024  # looking them up takes under a millisecond
+LOADED_AT_ONCE: Final = 4_096  # pending entries
 
 _ID_MASK: Final = (1 << 128) - 1
 _HEADER: Final = Struct("<16sqIII")
@@ -241,9 +244,9 @@ class Group:
     def copy(self) -> "Group":
         """Return an independent copy."""
         dump = GroupDump(self)
-        other = load_group(b"".join(dump.pieces()), 0)[0]
+        other = finish(loading_group(DumpReader(b"".join(dump.pieces()))))
         if self.has_extension():
-            other.load_extension(b"".join(dump.extension()), 0)
+            finish(other.loading_extension(DumpReader(b"".join(dump.extension()))))
         return other
 
     def has_extension(self) -> bool:
@@ -251,16 +254,16 @@ class Group:
         consumers = self.consumers.values()
         return self.serial != 0 or any([each.active_ms != each.seen_ms for each in consumers])
 
-    def load_extension(self, dumped: bytes, at: int) -> int:
-        """Complete a group that was just loaded; return where `GroupDump.extension` ends."""
-        count = 1 + len(self.consumers) + len(self.deliveries)
-        numbers = iter(unpack_from(f"<{count}q", dumped, at))
+    def loading_extension(self, dump: DumpReader) -> Steps[None]:
+        """Complete a group that was just loaded, with what `GroupDump.extension` wrote."""
+        numbers = iter(dump.numbers("q", 1 + len(self.consumers) + len(self.deliveries)))
         self.serial = next(numbers)
         for consumer in self.consumers.values():
             consumer.active_ms = next(numbers)
-        for delivery in self.deliveries.values():  # loaded in the order of their ids
+        for count, delivery in enumerate(self.deliveries.values(), 1):  # in the order of their ids
             delivery.serial = next(numbers)
-        return at + 8 * count
+            if not count % LOADED_AT_ONCE:
+                yield dump.step()
 
     def freeze(self, thaw: ExitStack) -> "GroupDump":
         """Return the present dump, which can be read until `thaw` is closed."""
@@ -294,7 +297,7 @@ class GroupDump:
         self._all: list[Page] = []
 
     def pieces(self) -> Iterator[bytes]:
-        """Yield the content in the form `load_group` reads."""
+        """Yield the content in the form `loading_group` reads."""
         yield self._head
         for keys, _ in self._pages():
             yield b"".join(keys)
@@ -316,10 +319,18 @@ class GroupDump:
         return ()
 
     def _pages(self) -> Iterable[Page]:
+        if len(self._group.deliveries) > PIECE_ENTRIES:
+            return self._walk()
         if not self._all:
-            keys = list(map(hashed_id, self._group.pending.all()))
-            self._all.append((keys, [self._group.deliveries[key] for key in keys]))
+            self._all += self._walk()
         return self._all
+
+    def _walk(self) -> Iterator[Page]:
+        start = 0
+        while ids := self._group.pending.not_below(start, PIECE_ENTRIES):
+            keys = list(map(hashed_id, ids))
+            yield keys, [self._group.deliveries[key] for key in keys]
+            start = ids[-1] + 1
 
 
 class FrozenGroup(GroupDump):
@@ -367,25 +378,20 @@ def _numbers(code: str, numbers: list[int]) -> bytes:
     return pack(f"<{len(numbers)}{code}", *numbers)
 
 
-def load_group(dumped: bytes, at: int) -> tuple[Group, int]:
-    """Return the group that `GroupDump.pieces` wrote at offset `at`, and where it ends."""
-    last_id, entries_read, consumers, count, name_bytes = _HEADER.unpack_from(dumped, at)
-    at += _HEADER.size
-    names = unpack_items(dumped, at, 1 + consumers)
-    at += name_bytes
+def loading_group(dump: DumpReader) -> Steps[Group]:
+    """Return the group that `GroupDump.pieces` wrote."""
+    last_id, entries_read, consumers, count, _ = dump.unpack(_HEADER)
+    names = dump.strings(1 + consumers)
     group = Group(names[0], int.from_bytes(last_id, "big"), entries_read)
-    seen = unpack_from(f"<{consumers}q", dumped, at)
-    at += 8 * consumers
+    seen = dump.numbers("q", consumers)
     members = [Consumer(name, ms, ms) for name, ms in zip(names[1:], seen, strict=True)]
     group.consumers = {consumer.name: consumer for consumer in members}
     members.append(group.released)
-    ids_at, at = at, at + 16 * count
-    owners = unpack_from(f"<{count}I", dumped, at)
-    times = unpack_from(f"<{count}q", dumped, at + 4 * count)
-    counts = unpack_from(f"<{count}q", dumped, at + 12 * count)
+    ids, owners = dump.read(16 * count), dump.numbers("I", count)
+    times, counts = dump.numbers("q", count), dump.numbers("q", count)
     for number in range(count):
-        start = ids_at + 16 * number
-        entry_id = int.from_bytes(dumped[start : start + 16], "big")
-        delivery = Delivery(members[owners[number]], times[number], counts[number])
-        group.add(entry_id, delivery)
-    return group, at + 20 * count
+        entry_id = int.from_bytes(ids[16 * number : 16 * number + 16], "big")
+        group.add(entry_id, Delivery(members[owners[number]], times[number], counts[number]))
+        if not (number + 1) % LOADED_AT_ONCE:
+            yield dump.step()
+    return group

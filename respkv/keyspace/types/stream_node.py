@@ -12,8 +12,9 @@ from struct import Struct
 from typing import Final
 
 from respkv.buffers import concatenate
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.packed import pack_items
 
 NODE_ENTRIES_MAX: Final = 100
 NODE_BYTES_MAX: Final = 4_096
@@ -220,24 +221,19 @@ class Node:
         return b"".join((header, pack_items(self.fields), *arrays, self.data))
 
 
-def load_node(dumped: bytes, at: int) -> tuple[Node, int]:
-    """Return the node that `Node.dump` wrote at offset `at`, and where it ends."""
-    first, deleted, entries, fields, data_bytes, listpack_bytes = _HEADER.unpack_from(dumped, at)
-    at += _HEADER.size
-    node = Node(int.from_bytes(first, "big"), unpack_items(dumped, at, fields))
-    at += 4 * fields + sum(map(len, node.fields))
+def load_node(dump: DumpReader) -> Node:
+    """Return the node that `Node.dump` wrote."""
+    first, deleted, entries, fields, data_bytes, listpack_bytes = dump.unpack(_HEADER)
+    node = Node(int.from_bytes(first, "big"), dump.strings(fields))
     node.deleted = int.from_bytes(deleted, "big")
-    node.ms.frombytes(dumped[at : at + 8 * entries])
-    at += 8 * entries
-    node.sequence.frombytes(dumped[at : at + 8 * entries])
-    at += 8 * entries
-    node.ends.frombytes(dumped[at : at + 4 * entries])
-    at += 4 * entries
-    node.data += dumped[at : at + data_bytes]
+    node.ms.frombytes(dump.read(8 * entries))
+    node.sequence.frombytes(dump.read(8 * entries))
+    node.ends.frombytes(dump.read(4 * entries))
+    node.data += dump.read(data_bytes)
     node.last = node.id_at(entries - 1)
     node.live = entries - node.deleted.bit_count()
     node.listpack_bytes = listpack_bytes
-    return node, at + data_bytes
+    return node
 
 
 def integer_bytes(number: int) -> int:

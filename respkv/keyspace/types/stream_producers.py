@@ -11,7 +11,9 @@ from itertools import chain
 from struct import Struct
 from typing import Final, NamedTuple
 
+from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.types.frozen import FrozenParts, joined
+from respkv.steps import Steps
 
 DURATION_DEFAULT_S: Final = 100
 DURATION_MAX_S: Final = 86_400
@@ -127,7 +129,7 @@ class Producers:
         return freed
 
     def dump(self) -> bytes:
-        """Return the content in the form that `load_producers` reads."""
+        """Return the content in the form that `loading_producers` reads."""
         return b"".join(self._fragments(self._records.values()))
 
     def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
@@ -154,19 +156,17 @@ def _dump(record: Record) -> bytes:
     return head + producer + message
 
 
-def load_producers(dumped: bytes, at: int) -> Producers:
-    """Return what `Producers.dump` wrote from offset `at` to the end."""
-    duration_s, maxsize, added, duplicates = _HEADER.unpack_from(dumped, at)
+def loading_producers(dump: DumpReader) -> Steps[Producers]:
+    """Return what `Producers.dump` wrote, which is all that is left of the dump."""
+    duration_s, maxsize, added, duplicates = dump.unpack(_HEADER)
     producers = Producers(duration_s, maxsize)
     producers.added, producers.duplicates = added, duplicates
-    at += _HEADER.size
-    while at < len(dumped):
-        raw_id, since_ms, producer_bytes, message_bytes = _RECORD.unpack_from(dumped, at)
-        start = at + _RECORD.size
-        middle = start + producer_bytes
-        at = middle + message_bytes
-        entry_id = int.from_bytes(raw_id, "big")
-        producers.store(Record(dumped[start:middle], dumped[middle:at], entry_id, since_ms))
+    while not dump.is_at_end():
+        raw_id, since_ms, producer_bytes, message_bytes = dump.unpack(_RECORD)
+        producer, message = dump.read(producer_bytes), dump.read(message_bytes)
+        producers.store(Record(producer, message, int.from_bytes(raw_id, "big"), since_ms))
+        if size := dump.step():
+            yield size
     return producers
 
 

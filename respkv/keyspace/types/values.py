@@ -86,6 +86,10 @@ class Container:
         """
         raise NotImplementedError
 
+    def pieces(self) -> Iterator[Piece]:
+        """Return the dump in pieces; nothing may change the value meanwhile."""
+        return iter([self.dump()])
+
     def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
         """Return the present dump in pieces, which can be read until `thaw` is closed.
 

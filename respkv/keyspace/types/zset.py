@@ -1,18 +1,20 @@
 """The sorted set type: members and scores in dense lists, plus an index ordered by score."""
 
 from array import array
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack
-from struct import pack, unpack_from
+from struct import pack
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import Column, Piece, dump_columns
+from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
+from respkv.steps import Steps
 
 ENTRY_BYTES: Final = 28  # a score, and an entry in the score index
 ZSET_BYTES: Final = 1_180  # an empty one
@@ -181,6 +183,10 @@ class ZSet(Container):
         head, columns = self._dump_layout()
         return dump_columns(head, columns, packer)
 
+    def pieces(self) -> Iterator[Piece]:
+        head, columns = self._dump_layout()
+        return FrozenColumns(head, columns).pieces()
+
     def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
         head, columns = self._dump_layout()
         return self.members.freeze(head, columns, thaw)
@@ -221,8 +227,20 @@ def zset_of(members: list[bytes], scores: list[float]) -> ZSet:
     return zset
 
 
-def load(dumped: bytes, shared: Sequence[bytes] = ()) -> ZSet:
+def loading(dump: DumpReader) -> Steps[ZSet]:
     """Return the sorted set that `ZSet.dump` described."""
-    (count,) = unpack_from("<I", dumped)
-    scores = list(unpack_from(f"<{count}d", dumped, 4))
-    return zset_of(unpack_items(dumped, 4 + 8 * count, count, shared), scores)
+    zset = ZSet()
+    count = zset.peak_entries = int.from_bytes(dump.read(4), "little")
+    scores = dump.numbers("d", count)
+    for members in dump.parts(count):
+        start = len(zset.scores)
+        zset.scores.fromlist([score + 0.0 for score in scores[start : start + len(members)]])
+        zset.members.extend(members)
+        sizes = list(map(len, members))
+        zset.payload_bytes += sum(sizes)
+        zset.peak_member_bytes = max(zset.peak_member_bytes, max(sizes))
+        if size := dump.step():
+            yield size
+    del scores[:]
+    yield from zset.order.filling(zset.scores, zset.members.items)
+    return zset

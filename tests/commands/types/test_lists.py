@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.list import List, load
+from respkv.keyspace.types.list import List
 from tests.commands.comparison import (
     call,
     call_with,
@@ -15,6 +15,7 @@ from tests.commands.comparison import (
     shared,
 )
 from tests.commands.reference import Argv, Ours, Reference, Served
+from tests.keyspace.test_list import load
 
 CASES = {
     "push and pop": """
