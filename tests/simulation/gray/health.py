@@ -20,6 +20,7 @@ def hung_disk(cluster: GrayCluster) -> None:
     cluster.sleep(deadline_ms - cluster.now_ms)
     expect(hung.readiness == "disk_stalled", f"a node with a hung disk is {hung.readiness}")
     for partition in range(cluster.partitions):  # it is a follower now, and delays nobody
+        expect(cluster.leader(partition) is not hung, "a node with a hung disk still leads")
         cluster.call(f"SET {cluster.new_key(partition)} value", partition, PROMPT_MS)
 
 
