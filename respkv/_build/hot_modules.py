@@ -7,7 +7,10 @@ references to compiled ones corrupt memory (mypyc 2.4).
 MODULES = {
     "": ("buffers", "clock", "entry"),
     "acl/": ("prepared",),
-    "commands/": ("arguments", "key_specs", "lists", "routing", "sets", "strings", "table"),
+    "commands/": (
+        *("arguments", "element_probes", "key_specs", "lists", "long_reads"),
+        *("routing", "sets", "strings", "table"),
+    ),
     "commands/common/": ("blocking", "operands", "scores", "value_keys"),
     "commands/generic/": ("expire", "keys", "once"),
     "commands/geo/": ("area", "geohash"),
@@ -22,11 +25,15 @@ MODULES = {
     "json/": ("budget", "declarations", "paths", "reads", "writes"),
     "keyspace/": (
         *("blocked", "command_stats", "context", "counters", "database", "expires"),
-        *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "slots"),
+        *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "paging", "slots"),
     ),
-    "keyspace/cache/": ("cache", "miss_sample", "value_records"),
+    "keyspace/cache/": ("cache", "miss_sample", "page", "subtables", "value_records"),
     "keyspace/cluster_wide/": ("functions", "indexes", "settings", "users", "versioned"),
     "keyspace/packed/": ("base", "forms", "hash", "list", "set", "zset"),
+    "keyspace/paged/": (
+        *("expiring_hashes", "forms", "hash", "list", "members"),
+        *("scored", "stream", "tree", "zset"),
+    ),
     "keyspace/positions/": ("requests",),
     "keyspace/rdb/": ("listpack", "lzf", "primitives", "stream_entries", "stream_transcoder"),
     "keyspace/snapshots/": ("chunk_format", "large_dumps"),

@@ -5,7 +5,6 @@ and a RESTORE of one kilobyte may create a hundred kilobytes. `estimate_cost` le
 apply backpressure to such commands. `estimate_elements` serves `refuse-huge-commands`.
 """
 
-from bisect import bisect_right
 from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
@@ -32,7 +31,7 @@ from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES
 from respkv.keyspace.rdb.values import STRING
 from respkv.keyspace.strings.long_string import LONG_BYTES
 from respkv.keyspace.type_table.table import estimate_payload_memory
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_groups import Group
 from respkv.keyspace.types.values import Container, Value
 from respkv.keyspace.types.zset import ZSet
@@ -224,8 +223,7 @@ def _consumer_pending(database: Database, argv: Argv) -> int:
 
 
 def _undelivered(stream: Stream, group: Group) -> int:
-    first = max(bisect_right(stream.firsts, group.last_id) - 1, 0)
-    return sum([node.live for node in stream.nodes[first:]])
+    return stream.count_between(group.last_id + 1, MAX_ID, 2 * LONG_ITEMS)
 
 
 def _pending(group: Group, name: bytes) -> int:

@@ -1,6 +1,5 @@
 """List commands: push and pop, access by index or value, moves, and the blocking variants."""
 
-from functools import partial
 from typing import cast
 
 from respkv.commands.arguments import INT64_MIN, glance_at, parse_int64, parse_natural
@@ -14,6 +13,7 @@ from respkv.commands.common.blocking import (
 )
 from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import is_long_read
 from respkv.commands.table import (
     BLOCKING,
     DENYOOM,
@@ -140,14 +140,32 @@ def _pop_count(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
         return []
     count = min(count, list_.count)
     popped: Reply
-    if count < LONG_ITEMS:
+    if count < LONG_ITEMS and not is_long_read(list_, count):
         popped = list_.pop_some(count, left)
     else:
         start = 0 if left else list_.count - count
-        popped = ArrayInParts(count, partial(list_.part(start, start + count).pop_part, left))
+        popped = ArrayInParts(count, _Parts(list_, start, start + count, left).take)
         list_.drop(count, left)
     _after_pop(keyspace, argv[1], list_, left)
     return popped
+
+
+class _Parts:
+    """Some items of a list as they are now, which are taken from one end."""
+
+    def __init__(self, list_: List, start: int, end: int, left: bool) -> None:
+        self._view = cast(List, list_.view())
+        self._start = start
+        self._end = end
+        self._left = left
+
+    def take(self) -> list[bytes]:
+        count = min(self._view.part_items(), self._end - self._start)
+        if self._left:
+            self._start += count
+            return self._view.between(self._start - count, self._start)
+        self._end -= count
+        return self._view.between(self._end, self._end + count)[::-1]
 
 
 # Access by index or value
@@ -162,8 +180,8 @@ def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = bounds(len(list_), first, last)
     if isinstance(list_, PackedList):
         return list_.between(start, end)
-    if end - start >= LONG_ITEMS:
-        return ArrayInParts(end - start, list_.part(start, end).pop_part)
+    if end - start >= LONG_ITEMS or is_long_read(list_, end - start):
+        return ArrayInParts(end - start, _Parts(list_, start, end, True).take)
     items = list_.between(start, end)
     if list_.payload_bytes < LARGE_BYTES:
         return items
@@ -235,7 +253,8 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     if remaining == 0:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif remaining < len(list_) - remaining:  # copy the smaller part, and free the old list lazily
+    elif 2 * remaining < len(list_) and not list_.is_paged():
+        # Copy the smaller part, and free the old list lazily.
         keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:
         list_.drop(len(list_) - end, left=False)

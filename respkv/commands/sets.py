@@ -1,5 +1,7 @@
 """Set commands: membership, union, intersection and difference, random members, and SSCAN."""
 
+from collections.abc import Callable
+from functools import partial
 from itertools import compress
 from typing import cast
 
@@ -10,10 +12,11 @@ from respkv.commands.common.incremental_algebra import (
     incremental_intersection,
     incremental_union,
 )
-from respkv.commands.common.operands import Operand, operands_at
-from respkv.commands.common.random_picks import parse_picks, pick, picks
+from respkv.commands.common.operands import Operand, common_members, filtered, operands_at
+from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import is_long_read, reply_of, reply_of_all
 from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
@@ -33,7 +36,7 @@ from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.packed.set import PackedSet, new_packed_set
 from respkv.keyspace.types.set import Set, all_integers
 from respkv.semantics import BULK_REMOVAL_SEMANTICS
-from respkv.wire.reply import Reply, SetReply, stepped_if_large
+from respkv.wire.reply import LARGE_BYTES, Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 
@@ -81,7 +84,7 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
         return 0
     destination = lookup_set(keyspace, new_key)
     if source is destination:
-        return int(member in source.members.positions)
+        return int(source.contains(member))
     if not source.remove(member):
         return 0
     keyspace.shrunk(key, source, SET, b"srem")
@@ -100,10 +103,7 @@ def smismember(keyspace: Keyspace, argv: Argv) -> list[int]:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return [0] * (len(argv) - 2)
-    if isinstance(set_, PackedSet):
-        return [int(set_.contains(member)) for member in argv[2:]]
-    positions = set_.members.positions
-    return [int(member in positions) for member in argv[2:]]
+    return [int(set_.contains(member)) for member in argv[2:]]
 
 
 @command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="set", keys=(1, 1, 1), access="RO")
@@ -117,6 +117,10 @@ def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return SetReply([])
+    if is_long_read(set_, len(set_)) and set_.encoding(keyspace.node.limits) != b"intset":
+        return reply_of(
+            set_, 0, len(set_), lambda members, _: stepped_if_large(SetReply(members), LARGE_BYTES)
+        )
     reply = SetReply(set_.in_order(keyspace.node.limits))
     return stepped_if_large(reply, set_.payload_bytes) if isinstance(set_, Set) else reply
 
@@ -148,7 +152,7 @@ def _lookup_any(keyspace: Keyspace, key: bytes) -> Set | PackedSet | None:
 def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
     if min(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
-        return incremental_intersection(_copy_members(sets))
+        return _incremental(incremental_intersection, sets)
     return _reply(keyspace, _intersection(sets, 0))
 
 
@@ -166,7 +170,7 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
         limit = parse_natural(argv[position + 1], b"ERR LIMIT can't be negative")
     sets = _distinct(_lookup_sets(keyspace, argv[2 : 2 + count]))
     if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS and _are_in_memory(sets):
-        return incremental_count(_copy_members(sets), limit)
+        return _incremental(partial(incremental_count, limit=limit), sets)
     return len(_intersection(sets, limit))
 
 
@@ -181,7 +185,7 @@ def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
 def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
     if sum(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
-        return incremental_union(_copy_members(sets))
+        return _incremental(incremental_union, sets)
     return _reply(keyspace, _union(sets))
 
 
@@ -192,7 +196,9 @@ def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     sets = [set_ for set_ in found if set_.size]
     if not sets:
         return _store(keyspace, argv[1], [], b"sunionstore")
-    union = _set_of(sets[0]).of_union(map(_set_of, sets[1:]))
+    union = Set()
+    for set_ in sets:
+        union.extend(union.keeping(set_.members(), False) if len(union) else set_.members())
     keyspace.set(argv[1], packed_if_small(union))
     keyspace.notify(SET, b"sunionstore", argv[1])
     return len(union)
@@ -203,7 +209,7 @@ def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     first, *others = _lookup_sets(keyspace, argv[1:])
     sets = [first, *_distinct(others)]
     if first.size >= LONG_ITEMS and _are_in_memory(sets):
-        return incremental_difference(_copy_members(sets))
+        return _incremental(incremental_difference, sets)
     return _reply(keyspace, _difference(sets))
 
 
@@ -216,11 +222,6 @@ def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
 
 def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Operand]:
     return operands_at(keyspace, keys, ("set",))
-
-
-def _set_of(operand: Operand) -> Set:
-    value = operand.load()
-    return value if isinstance(value, Set) else Set()
 
 
 def _distinct(sets: list[Operand]) -> list[Operand]:
@@ -236,52 +237,28 @@ def _are_in_memory(sets: list[Operand]) -> bool:
     return not any([set_.is_on_disk() for set_ in sets])
 
 
-def _copy_members(sets: list[Operand]) -> list[list[bytes]]:
-    return [_set_of(set_).members.items.copy() for set_ in sets]
+def _incremental(compute: Callable[[list[list[bytes]]], Reply], sets: list[Operand]) -> Reply:
+    return reply_of_all(
+        [set_.load() for set_ in sets], lambda rows: compute([at[0] for at in rows])
+    )
 
 
 def _intersection(sets: list[Operand], limit: int) -> list[bytes]:
     """Return at most `limit` common members (0: all), in the order of the smallest set."""
     # A stable sort, so that all replicas get the same order.
-    smallest, *others = sorted(sets, key=lambda set_: set_.size)
-    common = _set_of(smallest).members.items
-    if limit and _are_in_memory(others):
-        return _first_common(common, [_set_of(other) for other in others], limit)
-    for other in others:
-        if common:
-            positions = _set_of(other).members.positions
-            common = [member for member in common if member in positions]
-    return common[: limit or len(common)]
-
-
-def _first_common(candidates: list[bytes], others: list[Set], limit: int) -> list[bytes]:
-    common: list[bytes] = []
-    for member in candidates:
-        for other in others:
-            if member not in other.members.positions:
-                break
-        else:
-            common.append(member)
-            if len(common) == limit:
-                break
-    return common
+    return common_members(sorted(sets, key=lambda set_: set_.size), limit)
 
 
 def _union(sets: list[Operand]) -> list[bytes]:
     members: dict[bytes, None] = {}
     for set_ in sets:
-        members.update(dict.fromkeys(_set_of(set_).members.items))
+        members.update(dict.fromkeys(set_.members()))
     return list(members)
 
 
 def _difference(sets: list[Operand]) -> list[bytes]:
     """Return the members of the first set that are in no other set, in the first set's order."""
-    left = _set_of(sets[0]).members.items.copy()
-    for other in sets[1:]:
-        if left and other.size:
-            positions = _set_of(other).members.positions
-            left = [member for member in left if member not in positions]
-    return left
+    return filtered(sets[0].members(), sets[1:], False)
 
 
 def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
@@ -325,7 +302,7 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
     if count:
         keyspace.notify(SET, b"spop", key)
     if left <= 0:
-        popped = set_.members.items.copy()
+        popped = set_.all()
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
     elif left < count and keyspace.context.semantics >= BULK_REMOVAL_SEMANTICS:
@@ -334,8 +311,9 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         is_popped = bytearray(b"\1") * len(set_)
         for position in remaining:
             is_popped[position] = 0
-        popped = list(compress(set_.members.items, is_popped))
-        keyspace.set(key, set_.of_positions(remaining), keeps_deadline=True)
+        members = set_.all()
+        popped = list(compress(members, is_popped))
+        keyspace.set(key, set_.of_remaining([members[at] for at in remaining]), keeps_deadline=True)
     else:
         rng = keyspace.rng()
         popped = [set_.pop(rng.below(len(set_))) for _ in range(count)]
@@ -352,10 +330,9 @@ def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     set_ = lookup_set(keyspace, argv[1])
     if set_ is None:
         return None if len(argv) == 2 else []
-    members = set_.members.items
     if len(argv) == 2:
-        return members[keyspace.rng().below(len(members))]
-    return picks(keyspace.rng(), count, members)
+        return pick_one(keyspace.rng(), set_)
+    return picks_from(keyspace.rng(), count, set_, False)
 
 
 @command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -367,4 +344,4 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 3)
     if set_.encoding(keyspace.node.limits) == b"intset":
         return options.page_reply(0, set_.in_order(keyspace.node.limits))
-    return options.reply(set_.members)
+    return options.reply(set_)

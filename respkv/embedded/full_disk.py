@@ -62,6 +62,7 @@ class FullDisk:
         self.share = disk.share
         self.machine_start = disk.machine_start
         self.rename = disk.rename
+        self.link = disk.link
         self.remove = disk.remove
         self.sync_directory = disk.sync_directory
         self.random_salt = disk.random_salt

@@ -1,18 +1,23 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any, Final
 
+from respkv.keyspace.cache.attachments import AttachmentReader
 from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import Cache, CachedKey
+from respkv.keyspace.cache.cache import CLEAN, Cache, CachedKey
+from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.cache.value_records import decode
 from respkv.keyspace.expires import Deadlines, window_end_ms
-from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.lru_lfu import AccessHistory
+from respkv.keyspace.paged.expiring_hashes import ExpiringHashes
+from respkv.keyspace.paged.forms import in_other_form, is_misplaced, open_paged
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import Container, Value
+from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import SMALL_BYTES_MAX, size_at
@@ -36,8 +41,12 @@ class Database:
         backing = backing or Backing()
         table = table or backing.new_table(COLUMNS)
         self.deadlines = Deadlines(table.columns[0], table.columns[1])
-        self.cache = Cache(table, self.deadlines, backing.budget)
-        self._expiring_hashes = ExpiringHashes()  # stale for the `uncounted` keys
+        self.registry: Subtables = backing.subtables
+        self._expiring_hashes = ExpiringHashes(self.registry)  # stale for the `uncounted` keys
+        self.cache = Cache(table, self.deadlines, backing.budget, self._expiring_hashes.update)
+        self.misplaced: dict[
+            bytes, None
+        ] = {}  # keys whose values may need another form: `paging.py`
         # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.
         self.uncounted: dict[bytes, None] = {}  # keys whose memory estimate is stale
         self.accesses = AccessHistory()
@@ -66,15 +75,38 @@ class Database:
 
     def loss_of(self, key: bytes) -> RecordLost | None:
         """Return the error for reading `key`, if its value is known to be lost."""
-        table = self.cache.table
-        if not table.lost or key in self.cache.by_key:
-            return None
+        table, cached = self.cache.table, self.cache.by_key.get(key)
+        if cached is not None:
+            return self.paged_loss_of(key)
         cached = self.cache.head(key) if table.likely_address(key) in table.lost else None
         return None if cached is None else cached.loss()
 
     def has_lost_keys(self) -> bool:
         """Return whether `loss_of` may find any."""
-        return len(self.cache.table.lost) > 0
+        volume = self.cache.table.records.volume
+        if volume is None or not volume.loss_changes:
+            return False
+        return any([len(table.lost) > 0 for table in self.tables()])
+
+    def paged_loss_of(self, key: bytes) -> RecordLost | None:
+        """Like `loss_of`, only for a paged value. It is lost if one of its records is."""
+        value = self.get_cached(key)
+        for subtable in value.subtables() if isinstance(value, Container) else []:
+            loss: RecordLost | None = subtable.loss()
+            if loss is not None:
+                return RecordLost(loss.damage, key, loss.position)
+        return None
+
+    def subtables(self) -> list[Subtable]:
+        """Return those of the paged values, and that of the index of expiring hashes."""
+        found = self._expiring_hashes.subtables()
+        for cached in self.cache.paged():
+            found += cached.value.subtables() if isinstance(cached.value, Container) else []
+        return found
+
+    def tables(self) -> list[Table]:
+        """Return the table of the keys, and those of the `subtables`."""
+        return [self.cache.table, *[subtable.table for subtable in self.subtables()]]
 
     def get(self, key: bytes) -> Value | None:
         """Return the value of `key`, None if it is not stored; it is cached then."""
@@ -87,12 +119,25 @@ class Database:
         if cached is not None:
             return cached.value
         record = None if self.cache.is_complete() else self.cache.table.find(key)
-        return None if record is None else decode(record.data[0], payload_in(record.data), ())
+        return None if record is None else decode(record.data[0], payload_in(record.data))
 
     def get_cached(self, key: bytes) -> Value | None:
         """Return the value of `key` if it is in memory."""
         cached = self.cache.by_key.get(key)
         return None if cached is None else cached.value
+
+    def expiring_hash(self, key: bytes) -> Hash | None:
+        """Return the value of `key` if it is a hash with field deadlines; no other is loaded."""
+        cache = self.cache
+        cached = cache.by_key.get(key)
+        if (
+            cached is None
+            and self._expiring_hashes.earliest_ms != NEVER
+            and any([cache.table.is_flagged(at) for at in cache.table.candidates(key)])
+        ):
+            cached = cache.head(key)
+        value = None if cached is None else cached.value
+        return value if isinstance(value, Hash) and value.deadlines is not None else None
 
     def deadline(self, key: bytes) -> int | None:
         """Return the deadline of `key`, None if it has none or is not stored."""
@@ -118,14 +163,17 @@ class Database:
         """Return the key and the value at a position below `size()`."""
         return self.cache.item_at(position)
 
-    def probe_key(self, key: bytes, probe: Probe, needs_value: bool) -> None:
-        """Probe the record or the head that a lookup of `key` would read, if any."""
+    def probe_key(self, key: bytes, probe: Probe, needs_value: bool) -> Container | None:
+        """Probe the record or the head that a lookup of `key` would read; return a paged value."""
         cache = self.cache
         cached = cache.by_key.get(key)
         if cached is not None:
             cached.is_used = True  # so that it is still cached at the lookup
+            if cached.is_pinned and isinstance(cached.value, Container) and cached.value.is_paged():
+                return cached.value
         elif not cache.is_complete():
             probe.add_record(cache.table, key, needs_value)
+        return None
 
     def probe_position(self, position: int, probe: Probe, needs_value: bool = False) -> int:
         """Like `probe_key`, for a position below `size()`; return the bytes to be read."""
@@ -164,8 +212,23 @@ class Database:
 
     def load(self, key: bytes, value: Value) -> None:
         """Append a new key of a snapshot."""
+        if isinstance(value, Container) and is_misplaced(value, self.registry):
+            value = in_other_form(value, self.registry)
         if not self.cache.add_cold(key, value):
             self.count(self.cache.add(key, value))
+
+    def preloading(
+        self, position: int, attachments: AttachmentReader, has_index: bool
+    ) -> Steps[None]:
+        """Load a flagged key of an opened checkpoint, which may lack the `expiring_hashes`."""
+        cached = yield from self.cache.preloading(
+            position, attachments, partial(open_paged, self.registry)
+        )
+        if not has_index and isinstance(cached.value, Hash) and cached.value.deadlines is not None:
+            cached.value.deadlines.indexed_ms = NEVER
+        self.count(cached)
+        if cached.dirty_in == CLEAN:
+            self.cache.unload(cached.key)
 
     def load_deadline(self, position: int, deadline_ms: int) -> None:
         """Add the next deadline of a snapshot."""
@@ -223,6 +286,11 @@ class Database:
         """Leave the store; the database must not be freed while it has `walks`."""
         for walk in self._live_walks():
             walk.before_drop()
+        self.uncounted.clear()
+        if self.registry.may_page():
+            self.cache.write_pending_paged()
+        for subtable in self.subtables():
+            subtable.drop()
         self.cache.drop()
 
     def _live_walks(self) -> list[Any]:
@@ -240,7 +308,7 @@ class Database:
         """Return False if no key and no field can have expired by `now_ms`."""
         if self.deadlines.count and window_end_ms(self.deadlines.first_window() - 1) < now_ms:
             return True
-        return self.expiring_hashes().earliest_ms() < now_ms
+        return self.expiring_hashes().earliest_ms < now_ms
 
     def unexpired(self, keys: list[bytes], now_ms: int) -> list[bytes]:
         """Return the keys that have not expired, nor all their fields; possibly the same list."""
@@ -253,13 +321,13 @@ class Database:
         deadline_ms = self.deadline(key)
         if deadline_ms is not None and deadline_ms < now_ms:
             return True
-        return has_only_expired_fields(self.get_cached(key), now_ms)  # such a hash is pinned
+        return has_only_expired_fields(self.expiring_hash(key), now_ms)
 
     def next_expiry_ms(self, key: bytes, now_ms: int) -> int:
         """Return the next deadline of `key` or its fields; -1 if there is none or the key is absent."""
-        deadline_ms, value = self.deadline(key), self.get_cached(key)
+        deadline_ms, value = self.deadline(key), self.expiring_hash(key)
         next_ms = NEVER if deadline_ms is None else deadline_ms
-        if isinstance(value, Hash) and value.deadlines is not None:
+        if value is not None and value.deadlines is not None:
             if has_only_expired_fields(value, now_ms):
                 return -1
             next_ms = min(next_ms, value.deadlines.next_ms(now_ms))
@@ -277,15 +345,15 @@ class Database:
 
     def pinned_bytes(self) -> int:
         """Return the memory of the values that the cache never evicts."""
-        return self.cache.pinned_bytes
+        return self.cache.pinned_bytes()
 
     def index_bytes(self) -> int:
         """Return the memory of the index, the deadlines and the LRU/LFU data."""
         others = [self.accesses.words, *self.deadlines.unsaved_arrays()]
-        journals = sum([each.journal_bytes() for each in self.cache.table.arrays()])
-        return (
-            self.cache.table.memory_bytes() + journals + sum([at.memory_bytes() for at in others])
-        )
+        size = sum([words.memory_bytes() for words in others])
+        for table in self.tables():
+            size += table.memory_bytes() + sum([each.journal_bytes() for each in table.arrays()])
+        return size
 
     def used_bytes(self) -> int:
         """Return the memory that the keys and values would take without a limit on the cache."""
@@ -297,9 +365,13 @@ class Database:
         self.track(cached)
 
     def track(self, cached: CachedKey) -> None:
-        """Note a small unpacked value for packing, and index the deadlines of fields."""
+        """Note a value for packing or for paging, and index the deadlines of fields."""
         key, value = cached.key, cached.value
         if isinstance(value, Container):
+            if cached.is_pinned or value.may_need_other_form(self.cache.budget.paged_elements):
+                self.misplaced[key] = None
+                for subtable in value.subtables():
+                    subtable.owner = key
             if value.is_small() and key not in self.unpacked_earlier:
                 self.unpacked_lately[key] = None
             elif isinstance(value, Hash) and value.deadlines is not None:

@@ -12,6 +12,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, memory_of
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import size_at
+from respkv.storage.table import Table
 
 SAMPLED_MAX: Final = 5_000  # keys sampled per round, which takes a few milliseconds
 SAMPLES_PER_BUCKET: Final = 16  # keys sampled per expiry bucket when few keys have a deadline
@@ -51,8 +52,12 @@ def sample_victims(
             candidates += _candidates(keyspace, db, database, policy, share, rng)
     if not policy.endswith("random"):
         candidates.sort()
-    tables = keyspace.tables()
+    tables = _key_tables(keyspace)
     return [(db, at, tables[db].address(at)) for _, db, at in candidates[:keys_max]]
+
+
+def _key_tables(keyspace: Keyspace) -> list[Table]:
+    return [database.cache.table for database in keyspace.databases]
 
 
 def probe_victims(keyspace: Keyspace, sampled: list[Sampled], wanted_bytes: int) -> Probe:
@@ -74,7 +79,7 @@ def choose_victims(
     The keys may have changed since they were sampled.
     """
     chosen: list[tuple[int, bytes]] = []
-    tables, volatile = keyspace.tables(), policy.startswith("volatile")
+    tables, volatile = _key_tables(keyspace), policy.startswith("volatile")
     for db, position, address in sampled:
         if wanted_bytes <= 0:
             break

@@ -5,18 +5,19 @@ from typing import Final
 
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.value_records import (
-    PINNED_ELEMENTS,
     decode,
     element_count,
     encode,
     memory_size,
-    needs_attachment,
+    needs_pinning,
 )
 from respkv.keyspace.database import Database
 from respkv.keyspace.lazyfree import LazyFreeQueue
+from respkv.keyspace.paged.forms import reloaded
+from respkv.keyspace.paging import RELOADED_ELEMENTS
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
-from respkv.keyspace.types.values import Value
+from respkv.keyspace.types.values import Container, Value
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import Records, size_at
 
@@ -30,6 +31,20 @@ class Half:
     def __init__(self, backing: Backing) -> None:
         self.backing = backing
         self.database = Database(backing)
+        self._shares_files: bool | None = None  # not tried yet
+
+    def adopt(self, value: Container) -> Container:
+        """Return a copy of a paged value whose store is about to close. It shares the records."""
+        registry, subtables = self.backing.subtables, value.subtables()
+        if self._shares_files is None and registry.store is not None:
+            try:
+                registry.store.share_files(subtables[0].registry.store)
+                self._shares_files = True
+            except OSError:
+                self._shares_files = False
+        if not self._shares_files:
+            return reloaded(value, registry)
+        return value.with_subtables([each.copy(registry) for each in subtables])
 
     def put(self, key: bytes, value: Value, deadline_ms: int) -> int:
         """Store a key and return its position. If only the value is new, no order changes."""
@@ -42,6 +57,7 @@ class Half:
             return database.size() - 1
         database.cache.will_change(cached)
         database.discount(cached)
+        _drop_pages(cached.value)
         cached.value = value
         database.count(cached)
         if deadline_ms < 0 <= cached.deadline_ms:
@@ -55,6 +71,12 @@ class Half:
         cached = self.database.cache.find(key)
         if cached is not None:
             self.database.remove(cached)
+            _drop_pages(cached.value)
+
+
+def _drop_pages(value: Value) -> None:
+    for subtable in value.subtables() if isinstance(value, Container) else []:
+        subtable.drop()
 
 
 class Halves:
@@ -69,6 +91,8 @@ class Halves:
         self.lower = lower
         self.upper = upper
         self.first_upper_slot: int = layout.slots[-1].start
+        if (store := source.registry.store) is not None:
+            store.prepare_sharing([at for half in self._halves() if (at := half.backing.store)])
         self._end = source.size()
         self._large: dict[bytes, Half] = {}  # keys with a placeholder, until `move_large_values`
 
@@ -103,6 +127,8 @@ class Halves:
             elif position < 0 and (half := self._half_of(key)) is not None:
                 self._large.pop(key, None)
                 half.discard(key)
+        for key in [key for key in self._large if key not in self.source.cache.by_key]:
+            self._copy(self.source.cache.position_of(key), False)  # it was evicted
         for _ in range(min(count, self._end)):
             self._end -= 1
             self._copy(self._end, False)
@@ -113,9 +139,13 @@ class Halves:
         source.count_changed()
         for key, half in self._large.items():
             cached = source.stored(key)
-            source.discount(cached)
-            source.cache.given_away.add(key)
-            half.put(key, cached.value, cached.deadline_ms)
+            value = cached.value
+            if isinstance(value, Container) and value.is_paged():
+                value = half.adopt(value)
+            else:
+                source.discount(cached)
+                source.cache.given_away.add(key)
+            half.put(key, value, cached.deadline_ms)
 
     def records(self) -> list[Records]:
         """Return the record files of each half."""
@@ -142,12 +172,12 @@ class Halves:
         if self._large:
             self._large.pop(key, None)
         if not isinstance(value, bytes) and position in source.cache.by_position:
-            is_costly = is_changing and element_count(value) > PINNED_ELEMENTS
-            if is_costly or needs_attachment(value, memory_size(value)):
+            is_costly = is_changing and element_count(value) > RELOADED_ELEMENTS
+            if is_costly or needs_pinning(value, memory_size(value)):
                 self._large[key], value = half, b""
             else:
                 kind, payload = encode(value, VERBATIM_PACKER)
-                value = decode(kind, payload, ())
+                value = decode(kind, payload)
         copied = half.put(key, value, source.deadlines.at(position))
         access = source.accesses.get(position, _NO_ACCESS)
         if access != _NO_ACCESS:

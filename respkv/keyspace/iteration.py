@@ -87,7 +87,7 @@ def _existing(keyspace: Keyspace, positions: range) -> list[bytes]:
         for at, key in enumerate(keys)
         # A lookup of any other key would only load it.
         if key is not None
-        and ((not is_due[at] and database.get_cached(key) is None) or keyspace.holds(key))
+        and ((not is_due[at] and database.expiring_hash(key) is None) or keyspace.holds(key))
     ]
 
 

@@ -11,6 +11,7 @@ from respkv.keyspace.types.values import Value
 from respkv.steps import Prefetch, Steps
 from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
+from respkv.storage.store import FileHold
 
 STEP_KEYS: Final = 500
 STEP_BYTES: Final = 1 << 20
@@ -43,6 +44,7 @@ class KeyWalk:
         """Without `needs_values`, `inspect` may get `Unloaded` ones, and no lost key."""
         database = self._database = keyspace.databases[db]
         self._store = keyspace.backing.store
+        self._hold: FileHold | None = None
         self._start = start
         self._end = database.size() if end is None else end
         self._expired_before_ms = expired_before_ms
@@ -103,17 +105,14 @@ class KeyWalk:
     def before_drop(self) -> None:
         """Keep the records of a database that is being flushed or split, as compaction no longer will."""
         if self._store is not None and not self._store.is_closed:
-            table = self._database.cache.table
-            table.kept_files = dict(table.records.files)
-            names = [file.name for file in table.kept_files.values()]
-            self._store.file_set.hold(names)
-            weakref.finalize(self, self._store.file_set.release, names)
+            self._hold = FileHold(self._store)
+            for table in self._database.tables():
+                table.kept_files = self._hold.files
 
     def _check_open(self) -> None:
         if self._loss is not None:
             raise self._loss
-        has_files = self._database.cache.table.kept_files is not None
-        if self._store is not None and self._store.is_closed and not has_files:
+        if self._store is not None and self._store.is_closed and self._hold is None:
             raise TryAgain
 
     def _visit(self, position: int) -> None:
@@ -135,6 +134,6 @@ class KeyWalk:
             if key is None or not self._inspect(key, value, deadline_ms >= 0):
                 return
         if key is not None and not (
-            self._checks_expiry and has_only_expired_fields(database.get_cached(key), now_ms)
+            self._checks_expiry and has_only_expired_fields(database.expiring_hash(key), now_ms)
         ):
             self._found.append(key)

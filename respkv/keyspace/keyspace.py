@@ -13,7 +13,7 @@ from mypy_extensions import u64
 
 from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.errors import LogTimeBehind
-from respkv.keyspace import packing
+from respkv.keyspace import packing, paging
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import (
@@ -55,7 +55,7 @@ from respkv.semantics import (
     WATCH_EXPIRY_SEMANTICS,
 )
 from respkv.storage.compaction import compact_burst
-from respkv.storage.damage import DERIVED
+from respkv.storage.damage import DERIVED, RecordLost
 from respkv.storage.records import Records
 from respkv.storage.table import Table
 
@@ -116,8 +116,7 @@ class Keyspace:
         self.has_feed: bool = False  # whether it is on
         # Cached references into the above; `_use` sets those of the selected database.
         self._budget: CacheBudget = self.backing.budget
-        store = self.backing.store
-        self._records: Records = Records(None) if store is None else store.records
+        self._records: Records = self.backing.subtables.records()
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
         )
@@ -139,15 +138,33 @@ class Keyspace:
             self.blocked.begin_entry(term)
         if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
             packing.pack_surplus(self.database, packing.UNPACKED_MAX, packing.UNPACKED_MAX)
+        if self.has_feed and self.feed.stream.may_need_other_form(self._budget.paged_elements):
+            paging.rearrange_feed(self.feed, self.backing.subtables)
+        if self._misplaced:
+            paging.rearrange(self.database, self.local.lazy_free)
         self._budget.trim()
         self.select(0)
 
     def trim_cache(self) -> None:
         """Keep the cache and its files within their limits; call it between two commands."""
+        if self._misplaced:
+            paging.rearrange(self.database, self.local.lazy_free)
         if self._budget.used_bytes > self._budget.limit_bytes:
             self._budget.trim()
         if self._records.has_new_file and self.backing.store is not None:
             compact_burst(self.backing.store, self.tables())
+
+    def rearrange(self) -> None:
+        """Give the collections of all databases the form that suits them; call it between commands."""
+        for database in self.databases:
+            if database.misplaced:
+                paging.rearrange(database, self.local.lazy_free)
+
+    def use_backing(self, backing: Backing, first: Database) -> None:
+        """Go on with another backing, in which only the first database has keys."""
+        self.backing, self._records = backing, backing.subtables.records()
+        self.databases = [first, *[Database(backing) for _ in self.databases[1:]]]
+        self.select(0)
 
     def select(self, db: int) -> None:
         """Select database `db` for the calls below."""
@@ -164,6 +181,7 @@ class Keyspace:
         self._cache: Cache = database.cache
         self._cached: dict[bytes, CachedKey] = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
+        self._misplaced: dict[bytes, None] = database.misplaced
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
         # The key that changed last, and its counter: the next command often changes it too.
         self._changed_key: bytes = b""
@@ -195,6 +213,8 @@ class Keyspace:
         cached = self._cached_key(key)
         if cached is None:
             cached = self._cache.load(key, self.now_ms, not self.context.applying)
+            if cached is not None and not isinstance(cached.value, bytes):
+                paging.page_if_reloaded(self.database, cached, self.local.lazy_free)
         if cached is None or (
             (cached.deadline_ms >= 0 or isinstance(cached.value, Hash)) and self._is_gone(cached)
         ):
@@ -210,6 +230,10 @@ class Keyspace:
                 self._cache.will_change(cached)
             if self.touched is not None:
                 self.touched.add(key)
+            if isinstance(value, Container) and value.may_need_other_form(
+                self._budget.paged_elements
+            ):
+                self._misplaced[key] = None
         if self.local.accesses is not None:
             self.local.accesses.touch(
                 self.database.accesses, cached.position, self.context.leader_ms
@@ -434,7 +458,7 @@ class Keyspace:
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
         self._unlink(self.database.located(key))
         self.store(db, new_key, value, deadline_ms)
-        if not is_cached:  # a large collection would be pinned
+        if not is_cached:
             self.databases[db].cache.unload(new_key)
 
     def _unlink(self, cached: CachedKey, has_expired: bool = False) -> Value:
@@ -532,14 +556,29 @@ class Keyspace:
         """Remove about `fields_max` expired hash fields at most, earliest first in each database."""
         selected_db = self.db_index
         for db, database in enumerate(self.databases):
-            for key in database.expiring_hashes().due(self.now_ms, fields_max):
-                self.select(db)
-                cached = self._cached[key]
-                hash_ = cached.value
-                if fields_max > 0 and isinstance(hash_, Hash) and not self._expired(cached):
-                    # Finding a hash costs about as much as removing one of its fields.
-                    fields_max -= 1 + self._expire_first_fields(key, hash_, fields_max)
+            for deadline_ms, key in database.expiring_hashes().due(self.now_ms, fields_max):
+                if fields_max > 0:
+                    self.select(db)
+                    fields_max -= self._sweep_hash(key, deadline_ms, fields_max)
         self.select(selected_db)
+
+    def _sweep_hash(self, key: bytes, deadline_ms: int, fields_max: int) -> int:
+        """Return the cost in fields: finding a hash costs about as much as removing one."""
+        self._budget.trim()
+        is_loaded, hash_ = key not in self._cached, self.database.expiring_hash(key)
+        if hash_ is not None and is_loaded:
+            paging.page_if_reloaded(self.database, self._cached[key], self.local.lazy_free)
+            hash_ = self.database.expiring_hash(key)
+        if (
+            hash_ is None
+            or hash_.ensure_deadlines().indexed_ms != deadline_ms
+            or self.database.paged_loss_of(key) is not None
+        ):  # it is lost, or it has replaced a lost one
+            self.database.expiring_hashes().remove_entry(deadline_ms, key)
+            return 0
+        if self._expired(self._cached[key]):
+            return 0
+        return 1 + self._expire_first_fields(key, hash_, fields_max)
 
     def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
         """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
@@ -709,8 +748,13 @@ class Keyspace:
             halves.discard(self.local.lazy_free)
 
     def tables(self) -> list[Table]:
-        """Return the table of each database."""
-        return [database.cache.table for database in self.databases]
+        """Return the table of each database, followed by all subtables."""
+        subtables = self.backing.subtables.by_number.values()
+        return [each.cache.table for each in self.databases] + [each.table for each in subtables]
+
+    def has_lost_values(self) -> bool:
+        """Return whether a record of any table is known to be lost."""
+        return any([len(table.lost) > 0 for table in self.tables()])
 
     def free_some(self, items: int) -> bool:
         """Free about `items` keys or elements of dropped containers; return whether any remain."""
@@ -788,7 +832,10 @@ class Keyspace:
             self._append_event(self.db_index if db < 0 else db, event, key)
 
     def _append_event(self, db: int, event: bytes, key: bytes) -> None:
-        self.feed.append(self.to_unix_ms(self.now_ms), db, event, key)
+        try:
+            self.feed.append(self.to_unix_ms(self.now_ms), db, event, key)
+        except RecordLost:  # its readers get FEEDGAP
+            self.drop(self.feed.restart(self.to_unix_ms(self.now_ms)))
         if self.local.changed is not None:  # a client may have cached a read of the feed
             self.local.changed.append(self.feed.name)
         if self._blocked_keys:

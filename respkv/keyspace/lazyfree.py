@@ -6,8 +6,9 @@ Releasing the last reference to a million objects takes 100 ms or more.
 from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
 from typing import Any, Final
 
+from respkv.keyspace.cache.page import Page
+from respkv.keyspace.cache.subtables import Subtable
 from respkv.keyspace.database import Database
-from respkv.keyspace.expiring_hashes import ExpiringHashes
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
 from respkv.storage.table import Table
@@ -22,8 +23,9 @@ class LazyFreeQueue:
 
     def __init__(self) -> None:
         self.freed = 0  # values
-        self._indexes: list[Table | WordArray | ExpiringHashes] = []
+        self._indexes: list[Table | WordArray] = []
         self._databases: list[Database] = []
+        self._subtables: list[Subtable] = []
         self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
         self._strings: list[HugeString] = []
@@ -31,13 +33,20 @@ class LazyFreeQueue:
 
     def pending(self) -> int:
         """Return the number of values that wait to be freed."""
-        large = len(self._containers) + len(self._strings) + len(self._blocks)
+        large = (
+            len(self._containers) + len(self._strings) + len(self._blocks) + len(self._subtables)
+        )
         return large + sum([database.size() for database in self._databases])
 
     def add_value(self, value: Value) -> None:
         """Queue a value that no key refers to any more; small values are not retained."""
-        if isinstance(value, Container) and value.references() > ELEMENTS_AT_ONCE:
-            self._containers.append(value)
+        if isinstance(value, Container):
+            if subtables := value.subtables():
+                for subtable in subtables:
+                    subtable.drop()
+                self._subtables += subtables
+            elif value.references() > ELEMENTS_AT_ONCE:
+                self._containers.append(value)
         elif isinstance(value, bytes) and len(value) > HUGE_BYTES:
             self._strings.append(HugeString(value))
         elif isinstance(value, LongString):
@@ -58,7 +67,7 @@ class LazyFreeQueue:
 
     def _free(self, items: int) -> bool:
         while items > 0:
-            if self._containers and not self._containers[-1].is_frozen():
+            if self._containers:
                 freed = self._containers[-1].free_some(items)
                 if freed == 0:
                     self._containers.pop()
@@ -75,6 +84,8 @@ class LazyFreeQueue:
                 and not self._databases[-1].cache.pending_count
             ):
                 items -= self._free_values(items)
+            elif self._subtables and not self._subtables[-1].pending_count:
+                items -= self._free_cached(items)
             elif self._indexes:
                 freed = self._indexes[-1].free_some(items)
                 if freed == 0:
@@ -92,11 +103,22 @@ class LazyFreeQueue:
             if not database.cache.by_key:
                 self._databases.pop()
                 self._indexes += (database.cache.table, database.accesses.words)
-                self._indexes += (*database.deadlines.unsaved_arrays(), database.expiring_hashes())
+                self._indexes += database.deadlines.unsaved_arrays()
+                self._subtables += database.subtables()
                 self._dicts += (database.unpacked_earlier, database.unpacked_lately)
                 return freed + 1
             self.add_value(database.cache.pop_value())
         return items
+
+    def _free_cached(self, items: int) -> int:
+        subtable, freed = self._subtables[-1], 0
+        while freed < items:
+            if not subtable.by_key:
+                self._indexes.append(self._subtables.pop().table)
+                return freed + 1
+            value = subtable.pop_value()
+            freed += len(value) + 1 if isinstance(value, Page) else 1
+        return freed
 
     def _free_blocks(self, items: int) -> int:
         blocks = self._blocks[-1]

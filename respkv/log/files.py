@@ -124,6 +124,10 @@ class FileSystem(Protocol):
         """Rename a file, replacing the one at the destination."""
         ...
 
+    def link(self, source: str, destination: str) -> None:
+        """Give a file a second name. Not every file system can."""
+        ...
+
     def remove(self, path: str) -> None:
         """Delete a file."""
         ...

@@ -127,6 +127,10 @@ class RealFileSystem:
         """Rename a file, replacing any file at the destination."""
         os.replace(source, destination)
 
+    def link(self, source: str, destination: str) -> None:
+        """Give a file a second name. Not every file system can."""
+        os.link(source, destination)
+
     def remove(self, path: str) -> None:
         """Delete a file."""
         with contextlib.suppress(FileNotFoundError):

@@ -7,6 +7,7 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.value_keys import reads_values
+from respkv.commands.element_probes import probe_elements
 from respkv.commands.table import MOVABLE_KEYS, PUBSUB, Command, lookup
 from respkv.entry import Entry
 from respkv.errors import CommandError
@@ -33,6 +34,9 @@ class CommandProbe(Probe):
         self.db = db
         self._databases = databases
         self._has_flush = False
+        self._command: Command | None = None  # of the current call; see `probe_elements`
+        self._argv: Argv = []
+        self._calls = 0
 
     def add_runs(self, runs: list[Run]) -> None:
         """Probe the keys of a client's commands."""
@@ -63,25 +67,38 @@ class CommandProbe(Probe):
     def add_key(self, db: int, key: bytes, needs_value: bool) -> None:
         """Probe one key."""
         if 0 <= db < len(self._databases):
-            self._databases[db].probe_key(key, self, needs_value)
+            self.add_key_of(self._databases[db], key, needs_value)
+
+    def add_key_of(self, database: Database, key: bytes, needs_value: bool) -> None:
+        """Probe a key and, if its value is paged, the elements that the current call needs."""
+        paged = database.probe_key(key, self, needs_value)
+        if paged is not None and needs_value and self._command is not None:
+            probe_elements(paged, self._command, self._argv, self._calls, self)
 
     def add_sweep(self, keys_max: int, now_ms: int) -> None:
         """Probe the keys that a sweep at this time removes."""
         for database in self._databases:
             for position in database.deadlines.next_swept(now_ms, keys_max):
                 database.probe_position(position, self)
+            if database.size():
+                for _, key in database.expiring_hashes().due(now_ms, keys_max):
+                    database.probe_key(key, self, True)
 
     def _add_run(self, argvs: list[Argv]) -> None:
         command = lookup(argvs[0][0])
         if command is None or command.flags & PUBSUB or not command.accepts(len(argvs[0])):
             return
         first, last, _ = command.keys
-        if first == last == 1 and not command.flags & MOVABLE_KEYS and command.name != b"MOVE":
-            for argv in argvs:
+        is_plain = first == last == 1 and not command.flags & MOVABLE_KEYS
+        is_plain = is_plain and command.name != b"MOVE"
+        self._command, self._calls = command, len(argvs)
+        for argv in argvs:
+            self._argv = argv
+            if is_plain:
                 self.add_key(self.db, argv[1], reads_values(command, argv))
-        else:
-            for argv in argvs:
+            else:
                 self._add_call(command, argv)
+            self._calls = 0
 
     def _add_call(self, command: Command, argv: Argv) -> None:
         name = command.name

@@ -124,6 +124,7 @@ class Replica(ProposalPath):
         self._advance_log_clock()
         self._cache_share = self.log_writer.wal.cache_share()
         self._compact_memory()
+        self.keyspace.rearrange()
         self.sweep()
         self._abandon_stale_proposals()
         self._blocked.tick(self)

@@ -10,7 +10,7 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.import_guard import write_refusal
-from respkv.commands.common.lost_values import refusal_for_loss
+from respkv.commands.common.lost_values import refusal_for_loss, spread_loss
 from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
@@ -248,7 +248,7 @@ class Caller:
         try:
             return command.handler(keyspace, argv)
         except RecordLost:
-            keyspace.note_failed_write()
+            spread_loss(keyspace, argv, may_block=False)
             raise
         finally:
             keyspace.context.applying = False

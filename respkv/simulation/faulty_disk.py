@@ -114,6 +114,7 @@ class FaultyDisk:
         self.fail_next = 0  # errno that the next operation raises
         self.fail_at = -1  # number of the operation that fails; -1: none
         self.syncs_lie = False  # a planted fault: syncs report success and do nothing
+        self.has_links = True
         self.lost_writes = 0
         self.torn_writes = 0
         self._names: dict[str, _Inode] = {}
@@ -194,6 +195,16 @@ class FaultyDisk:
         """Rename a file, replacing any existing destination."""
         self.operation("rename")
         self._names[destination] = self._names.pop(source)
+
+    def link(self, source: str, destination: str) -> None:
+        """Give a file a second name. Each name has its own copy, and counts as used space."""
+        self.operation("link")
+        inode = self._names.get(source)
+        if inode is None or not self.has_links:
+            raise OSError(errno.ENOENT if inode is None else errno.EPERM, "cannot link", source)
+        copy = self._names[destination] = _Inode(inode.content.copy(), inode.durable.copy())
+        copy.unsynced += inode.unsynced
+        self.used += len(inode.content)
 
     def remove(self, path: str) -> None:
         """Delete a file, if it exists."""

@@ -5,6 +5,8 @@ from typing import Any
 
 from respkv.clock import SeededRng
 from respkv.config import Config
+from respkv.keyspace.cache.cache import PAGE_BYTES
+from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
 from respkv.node.backup.service import BackupService
@@ -23,6 +25,7 @@ from respkv.steps import Steps, failure_of
 WALL_AT_START_MS = 1_700_000_000_000
 DIRECTORY = "data"
 CACHE_BYTES = (0, 2 << 10, 16 << 10, 64 << 20)  # each process draws one, so that replicas differ
+PAGE_LIMITS = ((0, 16), (2, 128), (8, 64), (ATTACHED_ELEMENTS, PAGE_BYTES))  # likewise
 PORT_BASE = 7000  # a node's port is this plus its number
 
 
@@ -148,6 +151,8 @@ class Host(Runtime):
         self.storage.volume.file_bytes_min, self.storage.volume.buffer_bytes = 2 << 10, 256
         self.cache_bytes = CACHE_BYTES[self.rng.below(len(CACHE_BYTES))]
         self.storage.trim_cache(self.cache_bytes)
+        budget = self.storage.budget
+        budget.paged_elements, budget.page_bytes = PAGE_LIMITS[self.rng.below(len(PAGE_LIMITS))]
         host: Any = self  # implements the parts of `NodeRuntime` that the node uses
         self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()

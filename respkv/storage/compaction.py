@@ -49,6 +49,7 @@ def compacting(
         RecordDamaged: a live record is damaged; it is not copied.
     """
     store.records.end_file()  # now: a table that is added before the first step must not use it
+    store.compacted_tables = tables
     return _compacting(store, tables, list(store.records.files.values()), copied_max, ratio)
 
 
@@ -75,6 +76,7 @@ def _compacting(
                 unload.callback(_unload, file)
                 yield file.load
         yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
+    store.compacted_tables = None
     while store.is_checkpointing:  # it may have the old addresses
         yield PAUSED
     for file in _removable(store, tables, victims):

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Generator
 from contextlib import closing
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Final
 
 from respkv.log.damage import LogDamaged, UnknownFormat
@@ -11,6 +11,7 @@ from respkv.storage.chunk_files import read_file
 from respkv.storage.volume import Volume
 
 FORMAT: Final = 1
+SUBTABLES_FORMAT: Final = 2  # some tables have negative numbers, which release 0.4 does not expect
 
 
 @dataclass
@@ -34,7 +35,9 @@ class Manifest:
 
     def encode(self) -> bytes:
         """Return the first chunk."""
-        return json.dumps({"format": FORMAT, **asdict(self)}).encode()
+        has_subtables = any(number.startswith("-") for number in self.tables)
+        fields = {"format": SUBTABLES_FORMAT if has_subtables else FORMAT, **vars(self)}
+        return json.dumps(fields).encode()
 
 
 def read_manifest(volume: Volume, name: str) -> Manifest:
@@ -49,7 +52,7 @@ def read_manifest(volume: Volume, name: str) -> Manifest:
     if not first.startswith(b'{"format": '):
         raise LogDamaged(volume.path(name), 0, "the file is not a manifest")
     fields = json.loads(first)
-    if (found := fields.pop("format")) != FORMAT:
+    if (found := fields.pop("format")) not in (FORMAT, SUBTABLES_FORMAT):
         raise UnknownFormat(volume.path(name), f"checkpoint format {found}")
     if fields["name"] != name:
         raise LogDamaged(volume.path(name), 0, "the manifest does not match the file name")

@@ -33,6 +33,7 @@ LONG_BYTES: Final = 1 << (SIZE_BITS - 1)
 BLOCK_BYTES: Final = 4_096
 CHECKSUM_BYTES: Final = 4
 DERIVED_SEED: Final = 1 << 30  # added to the seed of a record that is unreadable on purpose
+SALT_DIGITS: Final = 7  # the end of a file's name
 FILE_SHARE: Final = 16  # a new file may grow to this fraction of all
 HEAD_BYTES: Final = 512
 PREFIX_BYTES: Final = 8
@@ -84,7 +85,7 @@ class RecordFile:
         self.volume = file_set.volume
         self.slot = slot
         self.name = name
-        self.salt = int(name[-7:], 16)
+        self.salt = int(name[-SALT_DIGITS:], 16)
         self.size = size
         self.written = size
         self.synced = size
@@ -101,7 +102,7 @@ class RecordFile:
         """
         offset = int(offset_at(address))
         record = self.read_unverified(offset, int(size_at(address)))
-        body = self._body_in(record, address)
+        body = self.body_in(record, address)
         if body:
             return body
         is_derived = record.endswith(
@@ -143,7 +144,7 @@ class RecordFile:
         record = self._read_cached(offset, size)
         if record is None:
             return None
-        body = self._body_in(record, address)
+        body = self.body_in(record, address)
         return Fetched(self, address, body, len(body))
 
     def is_cold(self, address: int) -> bool:
@@ -159,8 +160,8 @@ class RecordFile:
         except OSError:
             return b""  # the read reports it
 
-    def _body_in(self, record: bytes, address: int) -> bytes:
-        """Return b"" if the checksum fails."""
+    def body_in(self, record: bytes, address: int) -> bytes:
+        """Return the body in the bytes of a record; b"" if the checksum fails."""
         size = int(size_at(address))
         body = record[: size - CHECKSUM_BYTES]
         seed = self.salt + int(offset_at(address))
@@ -210,6 +211,8 @@ class Records:
         self.has_new_file = False  # since `compact_burst` has looked
         self.burst_start = 0  # `appended_bytes` when a compaction last had a chance to run
         self.volume = None if file_set is None else file_set.volume
+        # The `files` of other stores, whose slots this one avoids; see `Store.share_files`.
+        self.neighbours: list[dict[int, RecordFile]] = []
         self._file_set = file_set
         self._active: RecordFile | None = None
         self._active_bytes_max = 0
@@ -294,7 +297,7 @@ class Records:
         assert file_set is not None
         self.end_file()
         slot = 0
-        while slot in self.files:
+        while slot in self.files or any([slot in files for files in self.neighbours]):
             slot += 1
         file = RecordFile(file_set, slot, file_set.new_name(RECORDS), 0)
         self.add_file(file)

@@ -1,5 +1,7 @@
 """A store: tables that share their record files and their checkpoints."""
 
+import errno
+import weakref
 from contextlib import closing
 from typing import Final
 
@@ -8,11 +10,21 @@ from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
 from respkv.storage.index_files import apply_chunk
 from respkv.storage.manifest import read_manifest
-from respkv.storage.records import RecordFile, Records
+from respkv.storage.records import SALT_DIGITS, RecordFile, Records
 from respkv.storage.table import Table, hash_probe
-from respkv.storage.volume import FileSet
+from respkv.storage.volume import RECORDS, FileSet
 
 INDEXED_PER_STEP: Final = 8_192
+
+
+class FileHold:
+    """Keeps the present record files of a store, for `Table.kept_files`, while it is referenced."""
+
+    def __init__(self, store: "Store") -> None:
+        self.files = dict(store.records.files)
+        names = [file.name for file in self.files.values()]
+        store.file_set.hold(names)
+        weakref.finalize(self, store.file_set.release, names)
 
 
 class Store:
@@ -28,6 +40,7 @@ class Store:
         self.indexes: dict[str, int] = {}
         self.attachments: dict[str, int] = {}
         self.retired_bytes = 0  # of record files that the next checkpoint will release
+        self.compacted_tables: list[Table] | None = None  # while a compaction runs
         self.is_checkpointing = False
         self.is_closed = False
         self._has_other_hash = False
@@ -35,6 +48,39 @@ class Store:
     def new_table(self, columns: int) -> Table:
         """Return an empty table."""
         return Table(self.records, self.seed, columns)
+
+    def note_copy(self, table: Table) -> None:
+        """Announce a new table that shares records. Compaction gives it its own as it moves them."""
+        if self.compacted_tables is not None:
+            self.compacted_tables.append(table)
+
+    def prepare_sharing(self, others: "list[Store]") -> None:
+        """Let new stores call `share_files` later: they get this seed, and slots of their own."""
+        self.records.neighbours = [other.records.files for other in others]
+        for other in others:
+            other.seed, other.records.neighbours = self.seed, [self.records.files]
+
+    def share_files(self, source: "Store") -> None:
+        """Add the record files of a store that is about to close, so that its tables can be copied.
+
+        Another owner's files get a second name, and their blocks are freed once both have let go.
+
+        Raises:
+            OSError: the disk is full, or the file system has no hard links.
+        """
+        if not source.records.flush():
+            raise OSError(errno.ENOSPC, "no disk space for records")
+        fs, path = self.volume.fs, self.volume.path
+        for file in source.records.files.values():
+            if self.file_set is source.file_set:
+                name = file.name
+            else:
+                name = self.file_set.random_name(RECORDS)[:-SALT_DIGITS] + file.name[-SALT_DIGITS:]
+                fs.link(path(file.name), path(name))
+            self.file_set.hold([name])
+            shared = RecordFile(self.file_set, file.slot, name, file.size)
+            shared.synced, shared.is_condemned = file.synced, file.is_condemned
+            self.records.add_file(shared)
 
     def opening(self, name: str, checks_sizes: bool = True) -> Steps[dict[int, Table]]:
         """Load a checkpoint into this new store, and return its tables.

@@ -15,6 +15,8 @@ from respkv.buffers import concatenate
 from respkv.log.damage import LogDamaged
 from respkv.storage.damage import DERIVED, RecordDamaged, RecordLost
 from respkv.storage.records import (
+    BLOCK_BYTES,
+    RANGE_BYTES_MAX,
     SLOT_SHIFT,
     SMALL_BYTES_MAX,
     Fetched,
@@ -104,6 +106,7 @@ class Table:
         self.columns = [WordArray() for _ in range(columns)]
         self.is_dropped = False  # compaction no longer keeps its records
         self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
+        self.is_vital = False  # the owner cannot go on without any of its records
         self.delta: Delta | None = None  # of `rows`, in the checkpoint that is being written
         self.saved_bytes = 0  # `live_bytes` in that checkpoint
         # The records that raise `RecordLost`, by address: the damage, and the key if it is known.
@@ -134,6 +137,30 @@ class Table:
         """
         return self._read(position, True).data
 
+    def read_adjacent(self, start: int, end: int) -> list[bytes]:
+        """Like `read`, for `start`, and the next positions below `end` whose records are near it."""
+        first = self.address(start)
+        low, high, stop = offset_at(first), offset_at(first) + size_at(first), start + 1
+        while stop < end and not self.lost and high - low < RANGE_BYTES_MAX:
+            address = self.address(stop)
+            offset, size = offset_at(address), size_at(address)
+            if not address or address >> SLOT_SHIFT != first >> SLOT_SHIFT:
+                break
+            if offset > high + BLOCK_BYTES or offset + size < low - BLOCK_BYTES:
+                break
+            low, high, stop = min(low, offset), max(high, offset + size), stop + 1
+        file, span = self.file_at(first), b""
+        if stop > start + 1:
+            with suppress(RecordDamaged):  # `read` finds the damaged one
+                span = file.read_unverified(low, high - low)
+        bodies: list[bytes] = []
+        for position in range(start, stop):
+            address = self.address(position)
+            at = int(offset_at(address) - low)
+            body = file.body_in(span[at : at + int(size_at(address))], address) if span else b""
+            bodies.append(body or self.read(position))
+        return bodies
+
     def read_head(self, position: int) -> Fetched:
         """Like `read`; of a large record, the result may have only the key and a few more bytes."""
         return self._read(position, False)
@@ -163,7 +190,7 @@ class Table:
 
     def find(self, key: bytes, is_whole: bool = True) -> Fetched | None:
         """Return the record of a key, or its head; None if it has none. Raises like `read`."""
-        if not self._linked or self.is_dropped:
+        if not self._linked or (self.is_dropped and self.kept_files is None):
             return None
         fetched = self._take(key, is_whole)
         if fetched is None:
@@ -202,8 +229,21 @@ class Table:
         position = self._first_position(key)
         return 0 if position < 0 else self.address(position)
 
+    def candidates(self, key: bytes) -> list[int]:
+        """Return the positions whose records `find` may read. Nearly always there is at most one."""
+        hashed, found = self._hash(key), []
+        position = self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
+        while position >= 0:
+            found.append(int(position))
+            position = self._with_hash(hashed, self.rows.get(ROW_WORDS * position + NEXT))
+        return found
+
+    def is_flagged(self, position: int) -> bool:
+        """Return whether a position's record was written as `flagged`."""
+        return self.rows.get(ROW_WORDS * position + HASH) & FLAGGED != 0
+
     def _first_position(self, key: bytes) -> int:
-        if self.is_dropped:
+        if self.is_dropped and self.kept_files is None:
             return -1
         hashed = self._hash(key)
         return self._with_hash(hashed, self._heads.get(self._bucket(hashed)))
@@ -229,14 +269,31 @@ class Table:
         self._set_address(position, address)
         flag: i64 = FLAGGED if flagged else 0
         if not old:
-            hashed = self._hash(key)
-            self.rows.set(row + HASH, hashed | flag)
-            self._link(position, hashed)
-            self._linked += 1
-            if self._linked > self._buckets:
-                self._split()
+            self._add_hash(position, self._hash(key) | flag)
         elif self.rows.get(row + HASH) & FLAGGED != flag:
             self.rows.set(row + HASH, self.rows.get(row + HASH) ^ FLAGGED)
+
+    def _add_hash(self, position: int, word: "i64") -> None:
+        self.rows.set(ROW_WORDS * position + HASH, word)
+        self._link(position, word & HASH_MASK)
+        self._linked += 1
+        if self._linked > self._buckets:
+            self._split()
+
+    def append_shared(self, source: "Table", position: int) -> None:
+        """Add a position that shares the record of a position of `source`; see `Store.note_copy`."""
+        own, address = self.append(), source.address(position)
+        self.live_bytes += size_at(address)
+        self._set_address(own, address)
+        self._add_hash(own, source.rows.get(ROW_WORDS * position + HASH))
+
+    def copy(self, records: Records) -> "Table":
+        """Return a table without columns that shares all records; see `Store.note_copy`."""
+        other = Table(records, 0, 0)
+        other.count, other.live_bytes, other.lost = self.count, self.live_bytes, self.lost.copy()
+        other.rows, other._heads, other._seed = self.rows.copy(), self._heads.copy(), self._seed
+        other._linked, other._buckets, other._mask = self._linked, self._buckets, self._mask
+        return other
 
     def write_saved(
         self, position: int, key: bytes, kind: int, payload: bytes, flagged: bool
@@ -392,7 +449,7 @@ class Table:
     def accepts_loss(self, position: int, damage: LogDamaged) -> bool:
         """Return whether damage costs only the key at a position; if so, it is noted as lost."""
         accepts = self.file_at(self.address(position)).file_set.accepts_loss
-        if accepts is None or not accepts(damage):
+        if accepts is None or self.is_vital or not accepts(damage):
             return False
         self.note_loss(position, damage)
         return True

@@ -119,9 +119,13 @@ class FileSet:
 
     def new_name(self, kind: str) -> str:
         """Return the name for a new file, which the caller holds."""
-        name = f"{kind}-{self.owner}-{self.volume.fs.random_salt():016x}"
+        name = self.random_name(kind)
         self.hold([name])
         return name
+
+    def random_name(self, kind: str) -> str:
+        """Like `new_name`, without a hold."""
+        return f"{kind}-{self.owner}-{self.volume.fs.random_salt():016x}"
 
     def hold(self, names: Iterable[str]) -> None:
         """Keep files until a matching `release`."""

@@ -94,6 +94,13 @@ class WordArray:
         """Return the size of the pages, as if none were missing."""
         return len(self._states) * PAGE_BYTES
 
+    def copy(self) -> "WordArray":
+        """Return an independent copy, which no checkpoint has."""
+        other = WordArray()
+        other._blocks = [block[:] for block in self._blocks]
+        other._states = bytearray(len(self._states))
+        return other
+
     def truncate(self, end: int) -> None:
         """Free the pages from index `end` on, but for one that growth would need again."""
         if len(self._states) > (end >> PAGE_BITS) + 2:

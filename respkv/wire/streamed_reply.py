@@ -47,6 +47,7 @@ class StreamedReply:
         self._sent_bytes = 0
         self._parts: ArrayInParts | None = None  # source of further items
         self._unfetched = 0  # items still to fetch from `_parts`
+        self._failure: Reply = None  # of `_parts`
         self._prefetch: Any = None  # the last step, if it was a `Prefetch`
         if isinstance(reply, SteppedReply) and not isinstance(reply, ArrayInParts):
             self._steps = reply.steps
@@ -113,6 +114,9 @@ class StreamedReply:
             if isinstance(failed, StreamedReply):
                 failed.end_with(reply)
             return
+        if self._parts is not None:  # the length is sent, so each missing item is this reply
+            self._failure = reply
+            return
         self._steps = None
         self._prepare(reply)
 
@@ -128,8 +132,6 @@ class StreamedReply:
             self._held.append(self._values)
         while free_some(self._held):
             yield 0
-        while self._fetch_part():
-            yield 0
         while self._replies:
             each = self._replies.pop()
             if isinstance(each, StreamedReply):
@@ -139,7 +141,10 @@ class StreamedReply:
         """Replace the items by the next part of the array; return False if there is none."""
         if self._parts is None or not self._unfetched:
             return False
-        self._items = self._parts.take()
+        if self._failure is None:
+            self._items = self._parts.take()
+        else:
+            self._items = [self._failure] * min(self._unfetched, PART_ITEMS)
         self._items.reverse()
         self._unfetched -= len(self._items)
         return True

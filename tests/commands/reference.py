@@ -28,6 +28,7 @@ from tests.storage.stored_keyspace import StoredKeyspace
 
 Argv = list[bytes]
 HAS_NO_CACHE = os.environ.get("RESPKV_CACHE_MEMORY") == "0"  # the servers read it too
+PAGE_LIMITS = (0, 64)  # without a cache, every collection is paged too
 
 # The reference servers, by the names of their fixtures.
 REDIS_7, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
@@ -156,7 +157,9 @@ class Ours:
     semantics = SEMANTICS
 
     def __init__(self, proves: bool = True) -> None:
-        self.keyspace = StoredKeyspace().keyspace if HAS_NO_CACHE else Keyspace()
+        self.keyspace = (
+            StoredKeyspace(page_limits=PAGE_LIMITS).keyspace if HAS_NO_CACHE else Keyspace()
+        )
         self._proves = proves
         self.is_followed = proves
         self._follower = _with_other_options(Keyspace())
@@ -262,6 +265,7 @@ class Ours:
         self.keyspace.node.semantics = self.semantics
         self.keyspace.context.position = 1  # as on the follower, whose entry begins with a SELECT
         self.keyspace.select(self._db)
+        self.keyspace.trim_cache()
 
 
 def _state(keyspace: Keyspace) -> list[bytes]:

@@ -15,7 +15,9 @@ from tests.storage.driver import Driver
 class StoredKeyspace(Driver):
     """Each checkpoint must open with the digest that the keyspace had when it began."""
 
-    def __init__(self, seed: int = 0, cache_bytes: int = 0) -> None:
+    def __init__(self, seed: int = 0, cache_bytes: int = 0, page_limits=None) -> None:
+        self.is_portable = False
+        self._page_limits = page_limits
         self._cache_bytes = cache_bytes
         self._digests: dict[str, bytes] = {}
         super().__init__(seed)
@@ -25,6 +27,8 @@ class StoredKeyspace(Driver):
 
     def _open(self) -> None:
         self.budget = CacheBudget(self._cache_bytes)
+        if self._page_limits:
+            self.budget.paged_elements, self.budget.page_bytes = self._page_limits
         backing = Backing(self.file_set, self.budget)
         self.store = backing.store
         self.keyspace = self._load(backing) if self.saved else Keyspace(backing=backing)
@@ -41,7 +45,7 @@ class StoredKeyspace(Driver):
 
     def _begin(self, name: str) -> tuple[KeyspaceCheckpoint, Work]:
         self._digests[name] = state_digest(self.keyspace)
-        checkpoint = KeyspaceCheckpoint(self.keyspace)
+        checkpoint = KeyspaceCheckpoint(self.keyspace, self.is_portable)
         return checkpoint, checkpoint.writing(name)
 
     def check_saved(self) -> None:
@@ -57,3 +61,7 @@ def check_sizes(keyspace: Keyspace) -> None:
         for key in database.copy_keys():
             keyspace.delete(key)
         assert database.used_bytes() == keyspace.tables()[db].live_bytes == 0
+    indexes = [each for database in keyspace.databases for each in database.subtables()]
+    assert all(each.table.count == 0 for each in indexes)
+    owned = {*indexes, *keyspace.feed.stream.subtables()}
+    assert set(keyspace.backing.subtables.by_number.values()) == owned

@@ -1,106 +1,34 @@
 """A keyspace on the engine replies like one in memory, and has the same digest."""
 
-from collections.abc import Callable
 from contextlib import suppress
 from itertools import count
-from random import Random
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.clock import SeededRng
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS, PINNED_ELEMENTS
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS
+from respkv.keyspace.paging import RELOADED_ELEMENTS
 from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.commands.comparison import EXAMPLES
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.recorded import COMMANDS
-from tests.commands.reference import Argv, Ours, split
+from tests.commands.reference import Argv, Ours
 from tests.feed.calls import Calls
-from tests.keyspace.forms import change_forms
-from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
+from tests.storage.pair import NOW_MS, Pair
+from tests.storage.stored_keyspace import StoredKeyspace
 
-NOW_MS = 1_798_000_000_000
 SEEDS = st.integers(0, 1 << 32)
 CACHE_BYTES = st.sampled_from([0, 3_000, 1 << 30])
-NODE_LOCAL = (b"MEMORY", b"OBJECT")
-
-
-class Pair:
-    """Sends each command to both keyspaces."""
-
-    def __init__(self, seed: int = 0, cache_bytes: int = 0) -> None:
-        self.random = Random(seed)
-        self.stored = StoredKeyspace(seed, cache_bytes)
-        self.now_ms = NOW_MS
-        self._model, self._ours = Ours(proves=False), Ours(proves=False)
-        self._ours.keyspace = self.stored.keyspace
-
-    def call(self, argv: Argv, resp: int = 2) -> bytes:
-        for ours in (self._model, self._ours):
-            ours.set_log_time(self.now_ms)
-        expected, reply = self._model.call(argv, resp), self._ours.call(argv, resp)
-        assert reply == expected or argv[0].upper() in NODE_LOCAL, argv
-        return reply
-
-    def run(self, lines: str) -> None:
-        for line in lines.split(";"):
-            assert not self.call(split(line)).startswith(b"-"), line
-
-    def sweep(self) -> None:
-        self.now_ms += self.random.choice((5, 700, 3_000))
-        self.run("EXISTS none")
-        for ours in (self._model, self._ours):
-            ours.keyspace.context.applying = True
-            ours.keyspace.sweep(20)
-            ours.keyspace.sweep_fields(20)
-            ours.keyspace.context.applying = False
-
-    def reopen(self) -> None:
-        self.stored.save_all()
-        self.stored.restart()
-        self.stored.keyspace.context.read_picks = self._model.keyspace.context.read_picks
-        self._ours.keyspace = self.stored.keyspace
-        self.compare()
-
-    def compare(self) -> None:
-        assert state_digest(self.stored.keyspace) == state_digest(self._model.keyspace)
-
-    def interrupt(self) -> None:
-        """Do some of what a node does between two entries."""
-        stored, random, saved = self.stored, self.random, self.stored.saved
-        steps = random.choice((0, 0, 1, 4, 40))
-        weights: dict[Callable[[], object], int] = {
-            lambda: None: 20,
-            lambda: stored.save(steps): 12,
-            lambda: stored.compact(steps): 6,
-            stored.compact_unsaved: 3,
-            lambda: stored.keyspace.free_some(1 << steps): 4,
-            lambda: change_forms(stored.keyspace, lambda: random.random() < 0.5): 2,
-            stored.keyspace.used_bytes: 2,
-            stored.end_checkpoint: 1,
-            self.sweep: 2,
-            self.reopen: 1,
-        }
-        random.choices(list(weights), list(weights.values()))[0]()
-        if stored.saved != saved:
-            stored.check_saved()
-
-    def finish(self) -> None:
-        stored = self.stored
-        self.compare()
-        stored.check_files()
-        stored.check_saved()
-        check_sizes(stored.keyspace)
-        assert stored.budget.used_bytes == 0
+PAGE_LIMITS = st.sampled_from([None, (0, 16), (3, 128)])
 
 
 @pytest.mark.slow
 def test_recorded_cases_pass_with_a_cache_that_holds_nothing() -> None:
     for case in COMMANDS:
         if case.resp == 3:
-            stored, ours = StoredKeyspace(), Ours(proves=False)
+            stored, ours = StoredKeyspace(page_limits=(0, 64)), Ours(proves=False)
             ours.keyspace, ours.is_followed = stored.keyspace, True
             ours.set_log_time(NOW_MS)
             assert case.differences(ours) == [], case.key
@@ -111,9 +39,9 @@ def test_recorded_cases_pass_with_a_cache_that_holds_nothing() -> None:
 
 @pytest.mark.slow
 @settings(max_examples=EXAMPLES // 2)
-@given(SEEDS, CACHE_BYTES)
-def test_calls_of_every_command(seed: int, cache_bytes: int) -> None:
-    pair, writes = Pair(seed, cache_bytes), Calls(seed)
+@given(SEEDS, CACHE_BYTES, PAGE_LIMITS)
+def test_calls_of_every_command(seed: int, cache_bytes: int, page_limits) -> None:
+    pair, writes = Pair(seed, cache_bytes, page_limits), Calls(seed)
     generator = CallGenerator(SeededRng(seed), newer=True, json=True)
     for _ in range(4):
         pair.run("FLUSHDB")
@@ -165,7 +93,7 @@ LARGE = {
         "SADD K xN yN; SREM K N 1N; SPOP K 3",
     ),
     "hash": (
-        lambda: [b"HSET", b"a", *numbers(2 * PINNED_ELEMENTS)],
+        lambda: [b"HSET", b"a", *numbers(2 * RELOADED_ELEMENTS + 8)],
         "HSET K xN N; HDEL K N; HPEXPIRE K 900 FIELDS 1 N; HPERSIST K FIELDS 1 N",
     ),
 }
@@ -181,7 +109,7 @@ def test_large_values(kind: str, seed: int) -> None:
     pair.call(creation())
     pair.run("COPY a b")
     pair.stored.save()
-    assert pair.stored.store.attachments or kind == "hash"
+    assert bool(pair.stored.store.attachments) == (kind == "string")
     for _ in range(25):
         name, *words = pair.random.choice(lines).encode().split()
         number = b"%d" % pair.random.randrange(10)

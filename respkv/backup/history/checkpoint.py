@@ -7,15 +7,18 @@ from typing import Final
 
 from respkv.admin.formatting import plural
 from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.forms import reloaded
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.state import dump_state, first_chunks, load_state_incrementally
+from respkv.keyspace.types.values import Container, Value
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import SnapshotName
 from respkv.steps import Steps, complete
 from respkv.storage.damage import RecordDamaged, shown_key
-from respkv.storage.table import Table
+from respkv.storage.table import Table, key_in
 from respkv.storage.volume import FileSet, Volume
 
 NAMES_MAX: Final = 20
@@ -51,20 +54,26 @@ class CheckpointReader:
         self.loss: Loss | None = None  # known after `verify`
         self._volume = Volume(fs, directory)
         self._state = state
-        self._unloaded: dict[tuple[int, int], LogDamaged] = {}
+        self._damaged: dict[tuple[int, int], LogDamaged] = {}  # by database and position
+        self._is_feed_lost = False
 
     def verify(self) -> list[bytes]:
         """Read every record; return the chunks that precede the keys in a snapshot."""
         with self._opened() as keyspace:
             self._check_sizes(keyspace.backing)
-            for db, table in enumerate(keyspace.tables()):
+            for db, database in enumerate(keyspace.databases):
+                table = keyspace.tables()[db]
                 for position in range(table.count):
-                    if damage := self._damage_at(db, table, position):
+                    if damage := self._damage_at(db, database, table, position):
+                        self._damaged[db, position] = damage
                         loss = self.loss = self.loss or Loss(damage)
                         loss.keys += 1
                         if len(loss.names) < NAMES_MAX and (key := table.spared_key(position)):
                             where = f" in database {db}" if db else ""
                             loss.names.append(shown_key(key) + where)
+            if damage := _damage_in_pages(keyspace.feed.stream):
+                self.loss, self._is_feed_lost = self.loss or Loss(damage), True
+                keyspace.feed.restart(0)
             return list(first_chunks(keyspace))
 
     def loading(self, backing: Backing) -> Steps[Keyspace]:
@@ -72,12 +81,17 @@ class CheckpointReader:
         with self._opened() as source:
             if self.loss is None:
                 return (yield from load_state_incrementally(dump_state(source), backing))
+            if self._is_feed_lost:
+                source.feed.restart(0)
             keyspace = yield from load_state_incrementally(first_chunks(source), backing)
-            for db, table in enumerate(source.tables()):
-                original, copy = source.databases[db], keyspace.databases[db]
-                for position in range(table.count):
-                    if self._damage_at(db, table, position) is None:
-                        copy.load(*original.item_at(position))
+            for db, original in enumerate(source.databases):
+                copy = keyspace.databases[db]
+                for position in range(original.size()):
+                    if (db, position) not in self._damaged:
+                        key, value = original.item_at(position)
+                        if isinstance(value, Container) and value.is_paged():
+                            value = reloaded(value, backing.subtables)
+                        copy.load(key, value)
                         if (deadline_ms := original.deadlines.at(position)) >= 0:
                             copy.load_deadline(copy.size() - 1, deadline_ms)
                         yield 0
@@ -87,7 +101,7 @@ class CheckpointReader:
     def _opened(self) -> Iterator[Keyspace]:
         try:
             with closing(Backing(FileSet(self._volume, self._state.partition))) as backing:
-                yield complete(opening_checkpoint(backing, self._state.checkpoint, self._unloaded))
+                yield complete(opening_checkpoint(backing, self._state.checkpoint, self._damaged))
         except RecordDamaged as error:
             raise error.damage from None
         finally:
@@ -102,9 +116,21 @@ class CheckpointReader:
         except LogDamaged as damage:
             self.loss = Loss(damage)
 
-    def _damage_at(self, db: int, table: Table, position: int) -> LogDamaged | None:
+    def _damage_at(
+        self, db: int, database: Database, table: Table, position: int
+    ) -> LogDamaged | None:
         try:
-            table.read(position)
+            key = key_in(table.read(position))
         except RecordDamaged as error:
             return error.damage
-        return self._unloaded.get((db, position))
+        return self._damaged.get((db, position)) or _damage_in_pages(database.get_cached(key))
+
+
+def _damage_in_pages(value: Value | None) -> LogDamaged | None:
+    try:
+        for subtable in value.subtables() if isinstance(value, Container) else []:
+            for position in range(subtable.table.count):
+                subtable.table.read(position)
+    except RecordDamaged as error:
+        return error.damage
+    return None

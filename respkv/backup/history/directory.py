@@ -78,7 +78,11 @@ class SavedState:
         """Read all data once, and return a new range that begins with this state."""
         if not self._first_chunks:
             chunks = self.checkpoint.verify() if self.checkpoint else self._snapshot_chunks()
-            kept = [chunk for at, chunk in enumerate(chunks) if at < 2 or chunk[:1] == b"P"]
+            kept, follows_part = [], False
+            for at, chunk in enumerate(chunks):
+                if at < 2 or (chunk[:1] == b"P" and not follows_part):
+                    kept.append(chunk)
+                follows_part = chunk[:1] == b"+"
             self._first_chunks = kept[:2]
             if kept[-1][:1] == b"P":
                 self.split.load(kept[-1])

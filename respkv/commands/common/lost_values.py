@@ -54,14 +54,18 @@ def refusal_for_loss(
 
 
 def spread_loss(keyspace: Keyspace, argv: Argv, may_block: bool = True) -> None:
-    """Handle a logged command that has met a lost value, before it has changed anything.
+    """Handle a logged command that has met a lost value.
 
     At its first run it simply fails. In a replay it may have been acknowledged, so the keys that it
     would have changed become unknown. If it may have blocked, that recurs whenever it could be served.
+    A command that has met a lost page of a key that it writes may be half done, so these keys become
+    unknown at its first run too.
     """
     if not keyspace.context.is_replayed:
         keyspace.note_failed_write()
-        return
+        if not _may_be_half_done(keyspace, argv):
+            return
+        may_block = False
     with suppress(CommandError):
         command = resolve_logged(argv)
         if not command.flags & WRITE:
@@ -75,6 +79,17 @@ def spread_loss(keyspace: Keyspace, argv: Argv, may_block: bool = True) -> None:
             if keyspace.block(awaited, argv):
                 call_id = keyspace.context.index, keyspace.context.position
                 keyspace.blocked.by_id[call_id].is_doubtful = True
+
+
+def _may_be_half_done(keyspace: Keyspace, argv: Argv) -> bool:
+    with suppress(CommandError):
+        written = _written_keys(resolve_logged(argv), argv, keyspace.db_index)
+        return any(
+            keyspace.databases[db].paged_loss_of(key) is not None
+            for db, key in written
+            if 0 <= db < len(keyspace.databases)
+        )
+    return False
 
 
 def _written_keys(command: Command, argv: Argv, db: int) -> list[tuple[int, bytes]]:

@@ -5,9 +5,12 @@ from typing import Final
 from respkv.errors import WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.base import Packed
+from respkv.keyspace.types.indexed_set import IndexedContainer
+from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container, Value, type_name
 
 CACHE_SHARE: Final = 4  # one command brings about this fraction of the cache into it
+CANDIDATES_AT_ONCE: Final = 64
 
 
 class Operand:
@@ -23,10 +26,36 @@ class Operand:
         """Return whether each `load` reads it."""
         return self.size > 0 and self.value is None
 
-    def load(self) -> Value | None:
+    def load(self) -> IndexedContainer:
         """Return the unpacked value. A handler holds one result at a time, before any change."""
         value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
-        return value.unpacked() if isinstance(value, Packed) else value
+        value = value.unpacked() if isinstance(value, Packed) else value
+        return value if isinstance(value, IndexedContainer) else Set()
+
+    def members(self) -> list[bytes]:
+        """Return the members in their order, as a new list."""
+        return self.load().rows(0, self.size)[0]
+
+
+def common_members(operands: list[Operand], limit: int) -> list[bytes]:
+    """Return at most `limit` members (0: all) that each operand has, in the order of the first."""
+    first = operands[0].load()
+    common: list[bytes] = []
+    is_in_memory = not any([operand.is_on_disk() for operand in operands])
+    step = limit + CANDIDATES_AT_ONCE if limit and is_in_memory else len(first) + 1
+    for start in range(0, len(first), step):
+        common += filtered(first.rows(start, start + step)[0], operands[1:], True)
+        if 0 < limit <= len(common):
+            return common[:limit]
+    return common
+
+
+def filtered(members: list[bytes], operands: list[Operand], is_present: bool) -> list[bytes]:
+    """Return those of `members` that each operand has, or else that each lacks."""
+    for operand in operands:
+        if members:
+            members = operand.load().keeping(members, is_present)
+    return members
 
 
 def operands_at(keyspace: Keyspace, keys: list[bytes], types: tuple[str, ...]) -> list[Operand]:

@@ -5,7 +5,9 @@ from typing import Any, Final
 
 from respkv.clock import Rng
 from respkv.commands.arguments import INT64_MAX, parse_range
+from respkv.commands.long_reads import reply_of
 from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.types.indexed_set import IndexedContainer
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -48,14 +50,35 @@ def pick(rng: Rng, size: int, count: int) -> list[int]:
     return picked
 
 
+def pick_one(rng: Rng, value: IndexedContainer) -> bytes:
+    """Return a random member or field."""
+    position = rng.below(len(value))
+    return value.rows(position, position + 1)[0][0]
+
+
+def picks_from(rng: Rng, count: int, value: IndexedContainer, with_values: bool) -> Reply:
+    """Like `picks`, for the rows of a collection."""
+    if count >= len(value) or abs(count) >= LONG_ITEMS:
+        return reply_of(
+            value,
+            0,
+            len(value),
+            lambda items, values: picks(rng, count, items, values if with_values else None),
+        )
+    rows = [value.rows(position, position + 1) for position in pick(rng, len(value), count)]
+    picked = [items[0] for items, _ in rows]
+    return Pairs(picked, [values[0] for _, values in rows]) if with_values else picked
+
+
 def picks(rng: Rng, count: int, items: list[bytes], values: Sequence[Any] | None = None) -> Reply:
-    """Reply with |count| random items, paired with `values` if given; distinct if count > 0."""
+    """Reply with |count| random items, paired with `values` if given; distinct if count > 0.
+
+    The reply owns both sequences.
+    """
     if count >= len(items):
-        return items.copy() if values is None else Pairs(items.copy(), values[:])
+        return items if values is None else Pairs(items, values)
     if abs(count) >= LONG_ITEMS:
-        columns: list[Any] = [items.copy()]
-        if values is not None:
-            columns.append(values[:])
+        columns: list[Any] = [items] if values is None else [items, values]
         return SteppedReply(_pick_incrementally(rng, count, columns), columns)
     positions = pick(rng, len(items), count)
     picked = [items[position] for position in positions]

@@ -1,14 +1,16 @@
 """Cursor, options and replies shared by SCAN, SSCAN, HSCAN and ZSCAN."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
+from respkv.commands.long_reads import reply_of
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
-from respkv.keyspace.types.indexed_set import IndexedSet
+from respkv.keyspace.types.indexed_set import IndexedContainer
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -73,21 +75,31 @@ class ScanOptions:
                 raise BadSyntax
             position += 2
 
-    def reply(self, members: IndexedSet) -> Reply:
-        """Scan the next page of `members`, and return the reply with the next cursor."""
-        cursor, start, end = members.scan(self.cursor, self.count)
-        return self.page_reply(cursor, members.items[start:end])
+    def page(self, size: int) -> tuple[int, int]:
+        """Return the start, which is the next cursor, and the end of the positions to visit.
 
-    def reply_with_values(
-        self, members: IndexedSet, values: Sequence[Any], render: Callable[[Any], bytes]
-    ) -> Reply:
+        A cursor is the number of positions still to visit (0 at the start: all). So an item that
+        fills the gap of a removed one never moves from an unvisited position to a visited one.
+        """
+        end = self.cursor if 0 < self.cursor < size else size
+        return max(end - self.count, 0), end
+
+    def reply(self, value: IndexedContainer) -> Reply:
+        """Scan the next page of a set, and return the reply with the next cursor."""
+        start, end = self.page(len(value))
+        return reply_of(value, start, end, lambda visited, _: self.page_reply(start, visited))
+
+    def reply_with_values(self, value: IndexedContainer, render: Callable[[Any], bytes]) -> Reply:
         """Scan the next page of members with their values, which `render` formats."""
-        cursor, start, end = members.scan(self.cursor, self.count)
-        visited = members.items[start:end]
-        visited_values: Any = values[start:end]  # scores stay an array: 1M floats take 40 ms
+        start, end = self.page(len(value))
+        return reply_of(value, start, end, partial(self._backwards, start, render))
+
+    def _backwards(
+        self, cursor: int, render: Callable[[Any], bytes], visited: list[bytes], values: Any
+    ) -> Reply:
         visited.reverse()
-        visited_values.reverse()
-        return self.page_reply_with_values(cursor, visited, visited_values, render)
+        values.reverse()  # scores stay an array: 1M floats take 40 ms
+        return self.page_reply_with_values(cursor, visited, values, render)
 
     def page_reply(self, cursor: int, visited: list[bytes]) -> Reply:
         """Return the reply for one page, filtered by MATCH. A compact encoding is a single page."""

@@ -211,6 +211,9 @@ LOADAOF
 OBJECT <key>
     Report the encoding and serialized length of a value. The other fields are
     placeholders.
+PAGE-LIMITS <elements> <bytes>
+    On this node, give pages of this size to each collection with more than this many
+    elements. The defaults, 16384 and 4096, are also the highest values.
 POPULATE <count> [<prefix>] [<size>]
     Create the strings <prefix>:0, <prefix>:1, ... The default prefix is 'key'. Refused
     in cluster mode.

@@ -4,11 +4,13 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from respkv.commands.common.scores import in_range
+from respkv.commands.long_reads import at_once, by_position, by_rank, reading
 from respkv.errors import CommandError, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.hash import PackedHash
 from respkv.keyspace.types.encoding_limits import DEFAULT_LIMITS
 from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.indexed_set import Rows
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container
@@ -63,20 +65,26 @@ def copy_incrementally(
     Raises:
         WrongType: `value` is not a list, set or sorted set.
     """
-    is_list = isinstance(value, List)
-    elements = [] if is_list else elements_of(keyspace, value, options)
-    held.append(elements)
-    copy = value.copy() if isinstance(value, List) else List()
+    is_ordered = isinstance(value, (List, ZSet))
+    is_intset = isinstance(value, Set) and value.encoding(keyspace.node.limits) == b"intset"
+    if isinstance(value, List) or (isinstance(value, (Set, ZSet)) and not is_intset):
+        read = _items if isinstance(value, List) else by_rank if is_ordered else by_position
+        rows = reading(value, 0, len(value), held, read)
+    else:
+        rows = at_once((elements_of(keyspace, value, options), ()))
 
     def steps() -> Steps[list[bytes]]:
-        while copy.count:
-            elements.extend(copy.pop_part())
-            yield 0
-        if is_list and options.descending and not options.sorts:
+        elements = (yield from rows)[0]
+        held.append(elements)
+        if is_ordered and options.descending and not options.sorts:
             elements.reverse()
         return elements
 
     return steps()
+
+
+def _items(list_: List, start: int, end: int) -> Rows:
+    return list_.between(start, end), ()
 
 
 def limits(options: Options, size: int) -> tuple[int, int]:

@@ -5,10 +5,11 @@ from typing import cast
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, glance_at, int64_or_none, parse_int64
 from respkv.commands.common import long_double
-from respkv.commands.common.random_picks import parse_picks, picks
+from respkv.commands.common.random_picks import parse_picks, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.hashes.live import live_picks, live_reply
+from respkv.commands.long_reads import Build, reply_of
 from respkv.commands.table import (
     DENYOOM,
     FAST,
@@ -26,7 +27,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.hash import PackedHash, new_packed_hash
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, hash_encoding
-from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
+from respkv.wire.reply import OK, MapReply, Reply, SteppedReply, stepped_if_large
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update")
@@ -102,24 +103,24 @@ def hgetall(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is None:
         return MapReply([], [])
-    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
-        return live_reply(hash_, keyspace.now_ms, MapReply)
+    if isinstance(hash_, Hash) and (hash_.is_paged() or hash_.deadlines is not None):
+        return _reply_of_rows(keyspace, hash_, MapReply)
     return _reply(hash_, MapReply(hash_.all_fields(), hash_.all_values()))
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hkeys(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
-    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
-        return live_reply(hash_, keyspace.now_ms, lambda fields, _: fields)
+    if isinstance(hash_, Hash) and (hash_.is_paged() or hash_.deadlines is not None):
+        return _reply_of_rows(keyspace, hash_, lambda fields, _: fields)
     return [] if hash_ is None else _reply(hash_, hash_.all_fields())
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
-    if isinstance(hash_, Hash) and hash_.count_expired(keyspace.now_ms):
-        return live_reply(hash_, keyspace.now_ms, lambda _, values: values)
+    if isinstance(hash_, Hash) and (hash_.is_paged() or hash_.deadlines is not None):
+        return _reply_of_rows(keyspace, hash_, lambda _, values: values)
     return [] if hash_ is None else _reply(hash_, hash_.all_values())
 
 
@@ -231,6 +232,14 @@ def _reply(hash_: Hash | PackedHash, reply: Reply) -> Reply:
     return stepped_if_large(reply, hash_.payload_bytes) if isinstance(hash_, Hash) else reply
 
 
+def _reply_of_rows(keyspace: Keyspace, hash_: Hash, build: Build) -> Reply:
+    if hash_.count_expired(keyspace.now_ms):
+        reply = live_reply(hash_, keyspace.now_ms, build)
+    else:
+        reply = reply_of(hash_, 0, len(hash_), build)
+    return reply if isinstance(reply, SteppedReply) else _reply(hash_, reply)
+
+
 # Random fields and iteration
 
 
@@ -243,15 +252,14 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
             return None
         if hash_.count_expired(keyspace.now_ms):
             return live_picks(keyspace, hash_, None, False)
-        return hash_.fields.items[keyspace.rng().below(len(hash_))]
+        return pick_one(keyspace.rng(), hash_)
     count, with_values = parse_picks(argv[2:], b"WITHVALUES")
     hash_ = lookup_hash(keyspace, key)
     if hash_ is None or count == 0:
         return []
     if hash_.count_expired(keyspace.now_ms):
         return live_picks(keyspace, hash_, count, with_values)
-    values = hash_.values if with_values else None
-    return picks(keyspace.rng(), count, hash_.fields.items, values)
+    return picks_from(keyspace.rng(), count, hash_, with_values)
 
 
 @command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -266,11 +274,9 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     # A small hash is one page, with deadlines too.
     encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.node.limits)
     if hash_.count_expired(keyspace.now_ms):
-        cursor, start, end = 0, 0, len(hash_)
-        if encoding != b"listpack":
-            cursor, start, end = hash_.fields.scan(options.cursor, options.count)
-        page = partial(options.page_reply_with_values, cursor, render=bytes)
+        start, end = (0, len(hash_)) if encoding == b"listpack" else options.page(len(hash_))
+        page = partial(options.page_reply_with_values, start, render=bytes)
         return live_reply(hash_, keyspace.now_ms, page, start, end)
     if encoding == b"listpack":
         return options.page_reply_with_values(0, hash_.all_fields(), hash_.all_values(), bytes)
-    return options.reply_with_values(hash_.fields, hash_.values, bytes)
+    return options.reply_with_values(hash_, bytes)

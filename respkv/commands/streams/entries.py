@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.commands.arguments import glance_at, parse_int64
 from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
-from respkv.commands.streams.incremental import snapshot_if_long
+from respkv.commands.streams.incremental import RangeSnapshot, is_long_range
 from respkv.commands.streams.lookup import check_no_gap, existing_stream, lookup_stream
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
@@ -37,8 +37,9 @@ def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
         return []
     if count == 0:
         return NULL_ARRAY
-    long = snapshot_if_long(stream, start, end, count)
-    return format_entries(stream.range(start, end, count)) if long is None else long.reply()
+    if is_long_range(stream, start, end, count):
+        return RangeSnapshot(stream, start, end, count).reply()
+    return format_entries(stream.range(start, end, count))
 
 
 @command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access")
@@ -50,9 +51,8 @@ def xrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
         return []
     if count == 0:
         return NULL_ARRAY
-    long = snapshot_if_long(stream, start, end, count, backwards=True)
-    if long is not None:
-        return long.reply()
+    if is_long_range(stream, start, end, count):
+        return RangeSnapshot(stream, start, end, count, backwards=True).reply()
     return format_entries(stream.reverse_range(start, end, count))
 
 

@@ -1,44 +1,16 @@
 """Incremental replies for large stream ranges, consistent as of a single point in time."""
 
-from bisect import bisect_right
-from typing import Any
+from typing import Any, cast
 
+from respkv.commands.long_reads import is_long_read
 from respkv.commands.streams.ids import format_id
 from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_node import Node
+from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX
 from respkv.steps import Steps
 from respkv.wire.reply import PairMap, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 EntryReply = list[bytes | list[bytes]]
-
-
-class NodeSlice:
-    """A point-in-time view of consecutive entries in one stream node.
-
-    The node is shared, not copied. It can change only by appends and deletion marks, so recording
-    the bounds and the marks is enough.
-    """
-
-    def __init__(self, node: Node, first: int, end: int) -> None:
-        self._node = node
-        self._first = first
-        self._end = end
-        self._deleted = node.deleted
-        within = (1 << end) - (1 << first)
-        self.live: int = end - first - (node.deleted & within).bit_count()
-
-    def replies(self, backwards: bool) -> list[EntryReply]:
-        """Format the entries that were live when the slice was created."""
-        node, deleted = self._node, self._deleted
-        found: list[EntryReply] = [
-            [format_id(node.id_at(position)), node.items_at(position)]
-            for position in range(self._first, self._end)
-            if not deleted >> position & 1
-        ]
-        if backwards:
-            found.reverse()
-        return found
 
 
 class RangeSnapshot:
@@ -47,19 +19,9 @@ class RangeSnapshot:
     def __init__(
         self, stream: Stream, start: int, end: int, count: int, backwards: bool = False
     ) -> None:
+        self._view = cast(Stream, stream.view())
+        self._start, self._end, self._count = start, end, count
         self._backwards = backwards
-        self._slices: list[NodeSlice] = []
-        for at in range(max(bisect_right(stream.firsts, start) - 1, 0), len(stream.nodes)):
-            node = stream.nodes[at]
-            if node.first > end:
-                break
-            first = node.position(start) if node.first < start else 0
-            past = node.position(end + 1) if node.last > end else len(node.ends)
-            if first < past:
-                self._slices.append(NodeSlice(node, first, past))
-        self.count: int = min(count, sum([node_slice.live for node_slice in self._slices]))
-        if not backwards:
-            self._slices.reverse()  # slices are popped from the end, which frees them one by one
 
     def reply(self) -> SteppedReply:
         """Return an incremental reply with all entries."""
@@ -74,23 +36,24 @@ class RangeSnapshot:
     def entries(self, held: list[list[Any]]) -> Steps[list[EntryReply]]:
         """Format all entries. The result is added to `held`, so it is freed lazily on abort."""
         found: list[EntryReply] = []
-        held += [self._slices, found]
-        while self._slices and len(found) < self.count:
-            found += self._slices.pop().replies(self._backwards)
+        held.append(found)
+        view, start, end = self._view, self._start, self._end
+        read = view.reverse_range if self._backwards else view.range
+        step = min(view.part_items(), NODE_ENTRIES_MAX)
+        while some := read(start, end, min(step, self._count - len(found))):
+            found += [[format_id(entry_id), items] for entry_id, items in some]
+            start, end = (start, some[-1][0] - 1) if self._backwards else (some[-1][0] + 1, end)
             yield 0
-        del found[self.count :]
-        self._slices.clear()
         return found
 
 
-def snapshot_if_long(
-    stream: Stream, start: int, end: int, count: int, backwards: bool = False
-) -> RangeSnapshot | None:
-    """Return a snapshot of a range with at least LONG_ITEMS entries, or None for a shorter one."""
-    if count < LONG_ITEMS or len(stream) < LONG_ITEMS:
-        return None
-    snapshot = RangeSnapshot(stream, start, end, count, backwards)
-    return snapshot if snapshot.count >= LONG_ITEMS else None
+def is_long_range(stream: Stream, start: int, end: int, count: int) -> bool:
+    """Return whether a range has at least LONG_ITEMS entries, or would take as long to read."""
+    count = min(count, len(stream))
+    if count < LONG_ITEMS and not is_long_read(stream, count):
+        return False
+    count = stream.count_between(start, end, min(count, LONG_ITEMS))
+    return count >= LONG_ITEMS or is_long_read(stream, count)
 
 
 def incremental_read(ranges: list[tuple[bytes, RangeSnapshot]]) -> SteppedReply:

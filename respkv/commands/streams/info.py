@@ -112,8 +112,8 @@ def _edge(entries: list[Entry]) -> Reply:
 def _summary(keyspace: Keyspace, stream: Stream) -> dict[bytes, Reply]:
     return {
         b"length": len(stream),
-        b"radix-tree-keys": len(stream.nodes),
-        b"radix-tree-nodes": radix_nodes(stream.firsts),
+        b"radix-tree-keys": stream.nodes.count,
+        b"radix-tree-nodes": radix_nodes(stream.nodes.firsts()),
         b"last-generated-id": format_id(stream.last_id),
         b"max-deleted-entry-id": format_id(stream.max_deleted_id),
         b"entries-added": stream.entries_added,

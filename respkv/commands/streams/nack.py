@@ -27,8 +27,7 @@ def xnack(keyspace: Keyspace, argv: Argv) -> int:
                 continue
             delivery = Delivery(group.released, 0, 0)
             group.add(entry_id, delivery)
-        group.release(entry_id, delivery)
-        delivery.count = options.new_count(delivery.count)
+        group.release(entry_id, delivery, options.new_count(delivery.count))
         released += 1
     if released:
         keyspace.wake_readers(argv[1])

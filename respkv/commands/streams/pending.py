@@ -84,12 +84,11 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         if delivery is None:
             delivery = Delivery(group.released, time_ms, 1)
             group.add(entry_id, delivery)
-        if not claimant.claim(entry_id, delivery, time_ms):
-            continue
+        count = delivery.count if options.just_id else delivery.next_count()
         if options.retry_count >= 0:
-            delivery.count = options.retry_count
-        elif not options.just_id:
-            delivery.count_one()
+            count = options.retry_count
+        if not claimant.claim(entry_id, delivery, time_ms, count):
+            continue
         claimed.append(format_id(entry_id) if options.just_id else [format_id(entry_id), items])
     if claimed or before != (group.last_id, len(group.deliveries)):
         keyspace.record_change(b"xclaim", argv[1])
@@ -127,10 +126,9 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
                 deleted.append(format_id(entry_id))
                 continue
             delivery = group.deliveries[hashed_id(entry_id)]
-            if not claimant.claim(entry_id, delivery, keyspace.now_ms):
+            deliveries = delivery.count if just_id else delivery.next_count()
+            if not claimant.claim(entry_id, delivery, keyspace.now_ms, deliveries):
                 continue
-            if not just_id:
-                delivery.count_one()
             claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
         if not ids:
             return finish(0)
@@ -148,14 +146,14 @@ class Claimant:
         self._get_consumer = partial(consumer_of, keyspace, argv[1], group, argv[3])
         self._consumer = self._get_consumer() if self._is_newer else None
 
-    def claim(self, entry_id: int, delivery: Delivery, time_ms: int) -> bool:
+    def claim(self, entry_id: int, delivery: Delivery, time_ms: int, count: int) -> bool:
         """Take an entry that has no consumer or has been idle for long enough; return if it did."""
         is_owned = delivery.consumer is not self._group.released
         if is_owned and self._now_ms - delivery.time_ms < self._min_idle_ms:
             return False
         consumer = self._consumer or self._get_consumer()
         consumer.active_ms = self._now_ms
-        self._group.reassign(entry_id, delivery, consumer, time_ms, self._is_newer)
+        self._group.reassign(entry_id, delivery, consumer, time_ms, count, self._is_newer)
         return True
 
 

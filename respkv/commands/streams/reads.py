@@ -13,7 +13,7 @@ from respkv.commands.streams.incremental import (
     EntryReply,
     RangeSnapshot,
     incremental_read,
-    snapshot_if_long,
+    is_long_range,
 )
 from respkv.commands.streams.lookup import check_no_gap, check_pending_kept, lookup_stream
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
@@ -176,7 +176,7 @@ def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Repl
     """Return the XREAD reply for (key, stream, last ID already seen) triples."""
     ranges = {(id(stream), last): stream for _, stream, last in new}  # a key may be named twice
     if any(
-        [snapshot_if_long(stream, last + 1, MAX_ID, count) for (_, last), stream in ranges.items()]
+        [is_long_range(stream, last + 1, MAX_ID, count) for (_, last), stream in ranges.items()]
     ):
         snapshots = {
             range_key: RangeSnapshot(stream, range_key[1] + 1, MAX_ID, count)
@@ -299,8 +299,7 @@ def _claim_and_read(
             delivery = group.deliveries[hashed_id(entry_id)]
             idle_ms = min(now_ms - delivery.time_ms, INT64_MAX)
             found.append([format_id(entry_id), stream.entry(entry_id), idle_ms, delivery.count])
-            group.reassign(entry_id, delivery, consumer, now_ms, in_sequence=True)
-            delivery.count_one()
+            group.reassign(entry_id, delivery, consumer, now_ms, delivery.next_count(), True)
     if len(idle) < count and stream.last_entry_id() > group.last_id:
         new = _read_new(keyspace, key, stream, group, options, len(idle))
         found += [[*entry, 0, 0] for entry in new]
@@ -339,7 +338,8 @@ def _history(
             found.append([format_id(entry_id), NULL_ARRAY])
         else:
             delivery = group.deliveries[hashed_id(entry_id)]
-            group.reassign(entry_id, delivery, consumer, keyspace.now_ms, in_sequence)
-            delivery.count_one()
+            group.reassign(
+                entry_id, delivery, consumer, keyspace.now_ms, delivery.next_count(), in_sequence
+            )
             found.append([format_id(entry_id), items])
     return found

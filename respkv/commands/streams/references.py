@@ -5,7 +5,6 @@ regardless, DELREF also removes it from all pending entries lists, and ACKED del
 group refers to it.
 """
 
-from bisect import bisect_right
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
@@ -55,15 +54,15 @@ class Policy:
     def trim_size(self, maxlen: int, minid: int, limit: int) -> int:
         """Return an upper bound on the entries that `trim` removes."""
         last = min(self._last_deletable, MAX_ID if maxlen >= 0 else minid)
-        reached = NODE_ENTRIES_MAX * bisect_right(self._stream.firsts, last)
+        reached = NODE_ENTRIES_MAX * (self._stream.nodes.index_of(last) + 1)
         return min(reached, len(self._stream) - max(maxlen, 0), limit or reached)
 
     def trim(self, maxlen: int, minid: int, limit: int) -> int:
         """Trim as `Stream.trim` does, but entry by entry; return how many were removed."""
         stream = self._stream
         length, at = len(stream), 0
-        while at < len(stream.nodes):
-            node = stream.nodes[at]
+        while at < stream.nodes.count:
+            node = stream.nodes.at(at, 1)
             is_over_limit = 0 < limit < length - len(stream) + node.live
             if is_over_limit or len(stream) <= maxlen or node.first > self._last_deletable:
                 break
@@ -74,13 +73,13 @@ class Policy:
                 if is_done or entry_id > self._last_deletable:
                     break
                 if node.is_live(position) and self.prepare_deletion(entry_id):
-                    stream.trim_entry(node, position)
+                    stream.trim_entry(at, position)
             if not is_whole:
                 break
-            if node.live:
+            if stream.nodes.live_at(at):
                 at += 1
             else:
-                stream.drop_node(at)
+                stream.nodes.remove(at, at + 1)
         stream.find_first()
         return length - len(stream)
 

@@ -1,25 +1,20 @@
 """Argument parsing and score aggregation for ZUNION, ZINTER, ZDIFF and their variants."""
 
-from array import array
 from collections.abc import Callable
 from functools import partial
-from itertools import islice
 from math import copysign, isnan
 from typing import Final
 
 from respkv.commands.arguments import parse_int64, parse_natural
-from respkv.commands.common.operands import Operand, operands_at
+from respkv.commands.common.operands import Operand, common_members, filtered, operands_at
 from respkv.commands.common.scores import parse_score
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, NotAFloat
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.indexed_set import IndexedSet
-from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.zset import ZSet
 
 EXACT_MAX: Final = float(1 << 53)  # integers up to this magnitude add without rounding
-FILTERS_MAX: Final = 100  # nested iterators recurse on the C stack
 
 
 class Operation:
@@ -55,8 +50,7 @@ class Operation:
         aggregate = self.aggregate
         result: dict[bytes, float] = {}
         for source in self.smallest_first():
-            loaded = source.load()
-            entries = zip(loaded.members.items, loaded.weighted_all(), strict=True)
+            entries = zip(*source.weighted(zero_for_nan=True), strict=True)
             times = source.times
             if times > 1:
                 for member, score in entries:
@@ -77,48 +71,32 @@ class Operation:
     def intersection(self) -> dict[bytes, float]:
         """Return the intersection of all sources."""
         smallest, *others = self.smallest_first()
-        first = smallest.load()
-        result = dict(zip(first.members.items, first.weighted_all(), strict=True))
+        result = dict(zip(*smallest.weighted(zero_for_nan=True), strict=True))
         if smallest.times > 1:
-            for position, member in enumerate(first.members.items):
-                result[member] = add_times(
-                    result[member], first.weighted(position), smallest.times - 1
-                )
+            for member, score in zip(*smallest.weighted(zero_for_nan=False), strict=True):
+                result[member] = add_times(result[member], score, smallest.times - 1)
         for source in others:
             if not result:
                 break
-            loaded = source.load()
-            positions, weighted = loaded.members.positions, loaded.weighted
             aggregate = (
                 partial(add_times, times=source.times) if source.times > 1 else self.aggregate
             )
-            result = {
-                member: aggregate(score, weighted(positions[member]))
-                for member, score in result.items()
-                if member in positions
-            }
+            found = source.weighted_among(list(result))
+            result = {member: aggregate(result[member], score) for member, score in found}
         return result
 
     def intersection_size(self) -> int:
         """Count the members that are in all sources, up to `limit` if that is set."""
-        smallest, *others = self.smallest_first(together=True)
-        common = iter(smallest.load().members.items)
-        for source in others:
-            common = filter(source.load().members.positions.__contains__, common)
-            if len(others) > FILTERS_MAX or not self.is_in_memory:
-                common = iter(list(common))
-        return len(list(islice(common, self.limit or None)))
+        operands = [source.operand for source in self.smallest_first(together=True)]
+        return len(common_members(operands, self.limit))
 
     def difference(self) -> dict[bytes, float]:
         """Return the members of the first source that are in no other source."""
         minuend, *others = self.first_and_others()
-        first = minuend.load()
-        left = first.members.items
-        for source in others:
-            if left:
-                positions = source.load().members.positions
-                left = [member for member in left if member not in positions]
-        return {member: first.weighted(first.members.positions[member]) for member in left}
+        members, scores = minuend.weighted(zero_for_nan=False)
+        left = filtered(members, [source.operand for source in others], False)
+        by_member = dict(zip(members, scores, strict=True))
+        return {member: by_member[member] for member in left}
 
     def sizes(self) -> list[int]:
         """Return the cardinality of each source."""
@@ -189,36 +167,24 @@ class Source:
         self.times: int = 1
         self.ignores_scores = False
 
-    def load(self) -> "Entries":
-        """Return its members and scores; see `Operand.load`."""
-        value = self.operand.load()
-        if isinstance(value, ZSet):
-            return Entries(
-                value.members, None if self.ignores_scores else value.scores, self.weight
-            )
-        return Entries(value.members if isinstance(value, Set) else IndexedSet(), None, self.weight)
-
-
-class Entries:
-    """`scores[i]` is the score of `members.items[i]`; plain set members score 1."""
-
-    def __init__(self, members: IndexedSet, scores: "array[float] | None", weight: float) -> None:
-        self.members = members
-        self.scores = scores
-        self.weight = weight
-
-    def weighted_all(self) -> list[float]:
-        """Return the weighted scores of all members, with NaN replaced by 0."""
-        if self.scores is None:
-            return [self.weight] * len(self.members)
-        if self.weight == 1.0:
-            return self.scores.tolist()
+    def weighted(self, zero_for_nan: bool) -> tuple[list[bytes], list[float]]:
+        """Return all members with their weighted scores. Those of a plain set score 1."""
+        members, scores = self.operand.load().rows(0, self.operand.size)
         weight = self.weight
-        return [0.0 if isnan(weight * score) else weight * score for score in self.scores]
+        if self.ignores_scores or not scores:
+            return members, [weight] * len(members)
+        if weight == 1.0:
+            return members, scores.tolist()
+        weighted = [weight * score for score in scores]
+        return members, [0.0 if isnan(at) else at for at in weighted] if zero_for_nan else weighted
 
-    def weighted(self, position: int) -> float:
-        """Return the weighted score of the member at `position`; may be NaN."""
-        return self.weight if self.scores is None else self.weight * self.scores[position]
+    def weighted_among(self, members: list[bytes]) -> list[tuple[bytes, float]]:
+        """Return those of `members` that it has, with their weighted scores, which may be NaN."""
+        value, weight = self.operand.load(), self.weight
+        if self.ignores_scores or not isinstance(value, ZSet):
+            return [(member, weight) for member in value.keeping(members, True)]
+        scores = zip(members, map(value.score, members), strict=True)
+        return [(member, weight * score) for member, score in scores if score is not None]
 
 
 def _size(source: Source) -> int:

@@ -9,7 +9,9 @@ from typing import Any
 
 from respkv.commands.common.incremental_algebra import SHARD_MEMBERS, STEP_MEMBERS
 from respkv.commands.common.incremental_sort import sort_incrementally, values_at
+from respkv.commands.long_reads import reply_of_all
 from respkv.commands.zsets.aggregate import Operation, Source, add_times
+from respkv.keyspace.types.indexed_set import Rows
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -18,10 +20,10 @@ Aggregate = Callable[[float, float], float]
 
 
 class IncrementalOperation:
-    """Copies the sources when created, then builds the result in `members` and `scores`."""
+    """Takes the rows of the sources, and builds the result in `members` and `scores`."""
 
-    def __init__(self, sources: list[Source], aggregate: Aggregate) -> None:
-        self.sources: list[SourceCopy] = [SourceCopy(source) for source in sources]
+    def __init__(self, sources: list[Source], rows: list[Rows], aggregate: Aggregate) -> None:
+        self.sources: list[SourceCopy] = list(map(SourceCopy, sources, rows))
         self.aggregate = aggregate
         self.members: list[bytes] = []
         self.scores: list[float] = []
@@ -110,8 +112,7 @@ class IncrementalOperation:
 
     def _pop_result(self) -> "SourceCopy":
         """Return the intermediate result, and reset it to empty."""
-        previous = SourceCopy(None)
-        previous.members, previous.scores = self.members, self.scores
+        previous = SourceCopy(None, (self.members, self.scores))
         self.members, self.scores = [], []
         self.held += [self.members, self.scores]
         return previous
@@ -120,17 +121,11 @@ class IncrementalOperation:
 class SourceCopy:
     """A copy of a source's members and scores; if `scores` is empty, each member scores 1."""
 
-    def __init__(self, source: Source | None) -> None:
-        self.members: list[bytes] = []
-        self.scores: Sequence[float] = []
-        self.weight: float = 1.0
-        self.times: int = 1
-        if source is not None:
-            self.times = source.times
-            entries = source.load()
-            self.members = entries.members.items.copy()
-            self.scores = [] if entries.scores is None else entries.scores[:]
-            self.weight = source.weight
+    def __init__(self, source: Source | None, rows: Rows) -> None:
+        self.members: list[bytes] = rows[0]
+        self.scores: Sequence[float] = () if source and source.ignores_scores else rows[1]
+        self.weight: float = 1.0 if source is None else source.weight
+        self.times: int = 1 if source is None else source.times
 
     def chunk(self, start: int, zero_for_nan: bool) -> list[tuple[bytes, float]]:
         """Return up to STEP_MEMBERS (member, weighted score) pairs from position `start`."""
@@ -166,42 +161,55 @@ class ShardedScores:
         return self.shards[hash(member) % len(self.shards)].get(member)
 
 
-def incremental_union(operation: Operation) -> SteppedReply | None:
+def incremental_union(operation: Operation) -> Reply:
     """Return an incremental ZUNION reply, or None if the inputs are small."""
     if sum(operation.sizes()) < LONG_ITEMS or not operation.is_in_memory:
         return None
-    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
-    return SteppedReply(_reply(work, work.union(), operation.with_scores), work.held)
+    sources = operation.smallest_first(together=True)
+    return _run(operation, sources, lambda work: _reply(work, work.union(), operation))
 
 
-def incremental_intersection(operation: Operation) -> SteppedReply | None:
+def incremental_intersection(operation: Operation) -> Reply:
     """Return an incremental ZINTER reply, or None if any input is small."""
     if min(operation.sizes()) < LONG_ITEMS or not operation.is_in_memory:
         return None
-    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
-    return SteppedReply(_reply(work, work.intersection(), operation.with_scores), work.held)
+    sources = operation.smallest_first(together=True)
+    return _run(operation, sources, lambda work: _reply(work, work.intersection(), operation))
 
 
-def incremental_count(operation: Operation) -> SteppedReply | None:
+def incremental_count(operation: Operation) -> Reply:
     """Return an incremental ZINTERCARD reply, or None if any input or the limit is small."""
     limit = operation.limit
     if min(*operation.sizes(), limit or LONG_ITEMS) < LONG_ITEMS or not operation.is_in_memory:
         return None
-    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
-    return SteppedReply(_count(work, limit), work.held)
+    return _run(
+        operation, operation.smallest_first(together=True), lambda work: _count(work, limit)
+    )
 
 
-def incremental_difference(operation: Operation) -> SteppedReply | None:
+def incremental_difference(operation: Operation) -> Reply:
     """Return an incremental ZDIFF reply, or None if the first input is small."""
     if operation.sizes()[0] < LONG_ITEMS or not operation.is_in_memory:
         return None
-    work = IncrementalOperation(operation.first_and_others(), operation.aggregate)
-    return SteppedReply(_reply(work, work.difference(), operation.with_scores), work.held)
+    sources = operation.first_and_others()
+    return _run(operation, sources, lambda work: _reply(work, work.difference(), operation))
 
 
-def _reply(work: IncrementalOperation, steps: Steps[None], with_scores: bool) -> Steps[Reply]:
+def _run(
+    operation: Operation,
+    sources: list[Source],
+    steps_of: Callable[[IncrementalOperation], Steps[Reply]],
+) -> Reply:
+    def begin(rows: list[Rows]) -> Reply:
+        work = IncrementalOperation(sources, rows, operation.aggregate)
+        return SteppedReply(steps_of(work), work.held)
+
+    return reply_of_all([source.operand.load() for source in sources], begin)
+
+
+def _reply(work: IncrementalOperation, steps: Steps[None], operation: Operation) -> Steps[Reply]:
     yield from steps
-    return (yield from work.in_order(with_scores))
+    return (yield from work.in_order(operation.with_scores))
 
 
 def _count(work: IncrementalOperation, limit: int) -> Steps[int]:

@@ -1,13 +1,15 @@
 """Basic sorted set commands: ZADD, ZINCRBY, ZREM, scores, ranks, counts, ZRANDMEMBER, ZSCAN."""
 
+from functools import partial
 from math import isnan
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from respkv.commands.arguments import glance_at
-from respkv.commands.common.random_picks import parse_picks, picks
+from respkv.commands.common.random_picks import parse_picks, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
 from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.long_reads import by_rank, is_long_read, reply_of
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -133,6 +135,21 @@ def lookup_any_zset(keyspace: Keyspace, key: bytes) -> ZSet | PackedZSet | None:
     if value is None or isinstance(value, (ZSet, PackedZSet)):
         return value
     raise WrongType
+
+
+def range_reply(zset: ZSet, start: int, stop: int, reverse: bool, with_scores: bool) -> Reply:
+    """Return the members with start <= rank < stop as a reply."""
+    if is_long_read(zset, stop - start):
+        return reply_of(zset, start, stop, partial(_in_direction, reverse, with_scores), by_rank)
+    members = zset.order.members(start, stop, reverse)
+    return Pairs(members, zset.order.scores(start, stop, reverse)) if with_scores else members
+
+
+def _in_direction(reverse: bool, with_scores: bool, members: list[bytes], scores: Any) -> Reply:
+    if reverse:
+        members.reverse()
+        scores.reverse()
+    return Pairs(members, scores) if with_scores else members
 
 
 def remove_ranks(
@@ -299,17 +316,14 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
         zset = lookup_zset(keyspace, key)
         if zset is None:
             return None
-        return zset.members.items[keyspace.rng().below(len(zset))]
+        return pick_one(keyspace.rng(), zset)
     count, with_scores = parse_picks(argv[2:], b"WITHSCORES")
     zset = lookup_zset(keyspace, key)
     if zset is None or count == 0:
         return []
     if count >= len(zset):  # all members, by descending score
-        picked = zset.order.members(0, len(zset), reverse=True)
-        if not with_scores:
-            return picked
-        return Pairs(picked, zset.order.scores(0, len(zset), reverse=True))
-    return picks(keyspace.rng(), count, zset.members.items, zset.scores if with_scores else None)
+        return range_reply(zset, 0, len(zset), True, with_scores)
+    return picks_from(keyspace.rng(), count, zset, with_scores)
 
 
 @command(
@@ -326,7 +340,7 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if zset.encoding(keyspace.node.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
         return options.page_reply_with_values(0, members, list(scores), listpack_score)
-    return options.reply_with_values(zset.members, zset.scores, format_double)
+    return options.reply_with_values(zset, format_double)
 
 
 def listpack_score(score: float) -> bytes:

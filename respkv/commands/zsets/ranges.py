@@ -6,7 +6,7 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
-from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, remove_ranks
+from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, range_reply, remove_ranks
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
@@ -15,7 +15,7 @@ from respkv.keyspace.packed.zset import PackedZSet
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset_index import Entry
 from respkv.semantics import LEX_SCAN_SEMANTICS
-from respkv.wire.reply import Pairs, Reply
+from respkv.wire.reply import Reply
 
 # Kinds of range. ZRANGE and ZRANGESTORE start as ANY, and their options decide.
 ANY: Final = 0
@@ -138,12 +138,9 @@ class RangeOptions:
         if zset is None:
             return []
         start, stop = self._ranks(keyspace, zset)
-        if start >= stop:
-            return []
-        members = zset.order.members(start, stop, self.reverse)
-        if not self.with_scores:
-            return members
-        return Pairs(members, zset.order.scores(start, stop, self.reverse))
+        return (
+            range_reply(zset, start, stop, self.reverse, self.with_scores) if start < stop else []
+        )
 
     def _ranks(self, keyspace: Keyspace, zset: ZSet) -> tuple[int, int]:
         start, stop = _ranks(keyspace, zset, self.range)

@@ -15,12 +15,12 @@ from itertools import chain
 from struct import unpack_from
 from typing import Final
 
-from respkv.keyspace.cache.value_records import LONG, container_head, decoding, encode
+from respkv.keyspace.cache.value_records import LONG, Loader, container_head, decoding, encode
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, unpack_items
 from respkv.keyspace.strings.shared import LARGE_BYTES, SharedStrings
-from respkv.keyspace.types.frozen import PIECE_BYTES, Piece
+from respkv.keyspace.types.pieces import PIECE_BYTES, Piece
 from respkv.keyspace.types.values import Container, Value
 from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
@@ -35,7 +35,7 @@ def attachment_chunks(value: Value, on_close: ExitStack) -> Iterator[bytes]:
     shared = SharedStrings()
     pieces: Iterable[Piece]
     if isinstance(value, Container):
-        kind, pieces = value.dump_code(), chain([container_head(value)], value.freeze(thaw))
+        kind, pieces = value.dump_code(), chain([container_head(value)], value.view().pieces())
     elif isinstance(value, LongString):
         blocks = ([block] for block in value.freeze(thaw))
         kind, pieces = LONG, chain([shared.long_head(value)], blocks)
@@ -88,7 +88,8 @@ def _cut(tag: bytes, data: bytes | bytearray) -> Iterator[bytes]:
 class AttachmentReader:
     """Loads the attachments of one checkpoint, so that copies of a value share strings again."""
 
-    def __init__(self, volume: Volume) -> None:
+    def __init__(self, volume: Volume, load: Loader) -> None:
+        self._load = load
         self._volume = volume
         self._by_file: dict[str, bytes] = {}
         self._shared: dict[bytes, bytes] = {}
@@ -101,7 +102,7 @@ class AttachmentReader:
             kind = next(chunks)[0]
             shared: list[bytes] = []
             payload = DumpReader(b"", shared, self._pieces(chunks, shared))
-            value = yield from decoding(kind, payload)
+            value = yield from decoding(kind, payload, self._load)
             payload.read_rest()  # verifies the end of the file
         if isinstance(value, bytes):
             self._by_file[name] = value

@@ -1,6 +1,7 @@
 """Where a keyspace keeps its data."""
 
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
+from respkv.keyspace.cache.subtables import Subtables
 from respkv.storage.records import Records
 from respkv.storage.store import Store
 from respkv.storage.table import Table
@@ -13,6 +14,7 @@ class Backing:
     def __init__(self, file_set: FileSet | None = None, budget: CacheBudget | None = None) -> None:
         self.store = None if file_set is None else Store(file_set)
         self.budget = budget or CacheBudget(UNLIMITED)
+        self.subtables = Subtables(self.store, self.budget)
 
     def another(self) -> "Backing":
         """Return the backing for a keyspace that will replace this one's."""
@@ -27,6 +29,8 @@ class Backing:
     def close(self) -> None:
         """Release the files and the share of the budget; the keyspace is unusable afterwards."""
         if self.store is not None:
+            for subtable in list(self.subtables.by_number.values()):
+                subtable.drop()
             for cache in list(self.budget.caches):
                 if cache.table.records is self.store.records:
                     cache.drop()

@@ -10,32 +10,33 @@ needs only the head. A bypassing `CachedKey` is valid until the next removal. It
 lose a deadline, and be passed to `overwrite` and `remove`.
 """
 
+from collections.abc import Callable
+from struct import pack
 from typing import Final
 
 from respkv.keyspace.cache.attachments import AttachmentReader, attachment_chunks
 from respkv.keyspace.cache.miss_sample import MissSample
 from respkv.keyspace.cache.value_records import (
     ATTACHED,
-    ATTACHED_BYTES,
-    AWAITED_ELEMENTS,
-    FROZEN_ELEMENTS_MIN,
+    ATTACHED_ELEMENTS,
     PACKED,
+    PAGED,
     STRING,
     WEIGHT_BYTES,
     decode,
-    element_count,
     encode,
     memory_size,
     needs_attachment,
     needs_pinning,
-    needs_preloading,
     unloaded,
     weight_of,
 )
 from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
-from respkv.keyspace.types.values import Unloaded, Value
+from respkv.keyspace.types.field_deadlines import FieldDeadlines
+from respkv.keyspace.types.hash import EXPIRING_CODE, Hash
+from respkv.keyspace.types.values import ATTACHED_BYTES, Container, Unloaded, Value
 from respkv.log.damage import LogDamaged
 from respkv.steps import Steps
 from respkv.storage.checkpoint import Checkpoint
@@ -54,7 +55,7 @@ ADMITTED_ONE_IN: Final = 64  # of the others, so that a larger working set gets 
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
 RECORD_BYTES: Final = 6  # of a record with a short key, besides that and the payload
 WRITE_COST: Final = 512  # of one record, in bytes of payload
-_NONE_SHARED: Final[list[bytes]] = []
+PAGE_BYTES: Final = 4_096
 
 
 class CachedKey:
@@ -88,12 +89,15 @@ class CachedKey:
         return loss is None or loss.key is not None
 
 
-def _is_cheap(record: Fetched) -> bool:
-    """Return whether a record is short, and its payload needs no decoding."""
-    kind = record.data[0]
-    return (
-        record.is_whole() and record.size <= SMALL_BYTES_MAX and (kind == STRING or kind >= PACKED)
-    )
+def _is_plain(record: Fetched) -> bool:
+    """Return whether all of a record was read, and its payload needs no decoding."""
+    return record.is_whole() and (record.data[0] == STRING or record.data[0] >= PACKED)
+
+
+def paged_head(value: Container) -> bytes:
+    """Return the number of a value's subtables u32, two numbers u64 for each, and its `head`."""
+    numbers = [at for each in value.subtables() for at in (each.number, each.last_page)]
+    return pack(f"<I{len(numbers)}Q", len(numbers) // 2, *numbers) + value.head()
 
 
 class CacheBudget:
@@ -106,6 +110,9 @@ class CacheBudget:
         self.misses = 0  # lookups that have read a record
         self.sample: MissSample | None = None  # set by `node/cache_watch.py`
         self.is_partial = False  # some key has been outside its cache, so commands are probed
+        # When a collection gets pages, and their size. Tests lower both.
+        self.paged_elements: int = ATTACHED_ELEMENTS
+        self.page_bytes: int = PAGE_BYTES
         self.caches: list[Cache] = []
         self._copied_bytes = 0
         self._hand = 0
@@ -159,13 +166,21 @@ class CacheBudget:
 class Cache:
     """The cached keys of a table. Without a limit nothing is evicted, and no files are needed."""
 
-    def __init__(self, table: Table, deadlines: Deadlines, budget: CacheBudget) -> None:
+    def __init__(
+        self,
+        table: Table,
+        deadlines: Deadlines,
+        budget: CacheBudget,
+        index_fields: Callable[[bytes, FieldDeadlines], None],
+    ) -> None:
+        """`index_fields` is called before a hash with field deadlines gets a record."""
         self.by_key: dict[bytes, CachedKey] = {}
         self.by_position: dict[int, CachedKey] = {}
         self.table = table
         self.budget = budget
         self.epoch = 1  # counts the checkpoints
-        self.pinned_bytes = 0
+        self.saved_pinned: set[int] = set()  # the positions that the last checkpoint must preload
+        self._pinned_bytes = 0
         self.stored_bytes = 0  # the `stored_size` of all keys
         self.saved_bytes = 0  # the same in the last checkpoint, once nothing is pending
         self.dumped_bytes = 0  # of collections, by the last checkpoint
@@ -173,6 +188,7 @@ class Cache:
         self.pending_count = 0
         self.given_away: set[bytes] = set()  # keys whose values outlive a dropped cache
         self._deadlines = deadlines
+        self._index_fields = index_fields
         self._evictable: list[CachedKey] = []
         self._pinned: list[CachedKey] = []
         self._evictable_bytes = 0
@@ -183,20 +199,34 @@ class Cache:
         self._attached: dict[bytes, str] = {}  # the files of clean values, by key
         self._checkpoint: Checkpoint | None = None
         self._next_pending = 0
-        self._dumped_elements = 0  # of pinned values, since the checkpoint's last step
+        self._is_portable = True  # the last checkpoint has paged values as whole dumps
         self._attached_now: list[bytes] = []  # by the running checkpoint
         self._attached_strings: dict[int, tuple[Value, str]] = {}  # by id(): COPY shares strings
 
     def data_bytes(self) -> int:
         """Return the size of all keys and values, cached or not."""
-        return self._cold_bytes + self._evictable_bytes + self.pinned_bytes
+        return self._cold_bytes + self._evictable_bytes + self._pinned_bytes
 
-    def dirty_bytes(self) -> int:
-        """Estimate what the next checkpoint writes for the dirty values."""
+    def paged(self) -> list[CachedKey]:
+        """Return the keys with paged values."""
+        return [
+            each
+            for each in self._pinned
+            if isinstance(each.value, Container) and each.value.is_paged()
+        ]
+
+    def pinned_bytes(self) -> int:
+        """Return the memory of the values that are never evicted; paged ones take nearly none."""
+        return self._pinned_bytes - sum([cached.size for cached in self.paged()])
+
+    def dirty_bytes(self, is_portable: bool) -> int:
+        """Estimate what a checkpoint writes for the dirty values."""
         if not self.dirty_count:
             return 0
         pinned = [cached.size for cached in self._pinned if cached.dirty_in != CLEAN]
         share = (self.dirty_count - len(pinned)) / max(len(self._evictable), 1)
+        if not is_portable:
+            pinned += [-cached.size for cached in self.paged() if cached.dirty_in != CLEAN]
         return sum(pinned) + int(share * self._evictable_bytes)
 
     def is_complete(self) -> bool:
@@ -228,23 +258,29 @@ class Cache:
         return self._admit_record(key, record.position, record.data)
 
     def load_head(self, key: bytes, is_lookup: bool, may_admit: bool) -> CachedKey | None:
-        """Like `load`, but a value that is large, lost or costly to build is `Unloaded`."""
+        """Like `load`, but a value that is large, lost or costly to build is `Unloaded`.
+
+        A hash with field deadlines is always cached: its fields tell whether the key exists.
+        """
         if self.is_complete():
             return None
         try:
             record = self.table.find(key, False)
+            if record is not None and record.data[0] == EXPIRING_CODE:
+                return self.load(key, 0, False)
         except RecordLost as loss:
             return self._lost_key(loss)
         if record is None:
             return None
         if is_lookup:
             self._count_miss(key, record)
-        if may_admit and _is_cheap(record) and not self._bypasses(record.position, record.size):
+        is_cheap = may_admit and record.size <= SMALL_BYTES_MAX and _is_plain(record)
+        if is_cheap and not self._bypasses(record.position, record.size):
             return self._admit_record(key, record.position, record.data)
         return self._uncached(key, record)
 
     def head(self, key: bytes) -> CachedKey | None:
-        """Like `load_head`, for any key. This and the methods below leave the cache as it is."""
+        """Like `load_head`, for any key. This and the methods below evict nothing."""
         cached = self.by_key.get(key)
         return self.load_head(key, False, False) if cached is None else cached
 
@@ -255,6 +291,8 @@ class Cache:
             return cached
         try:
             record = self.table.read_head(position)
+            if record.data[0] == EXPIRING_CODE:
+                return self._admit_record(key_in(record.data), position, self.table.read(position))
         except RecordLost as loss:
             return self._lost_key(loss)
         return self._uncached(key_in(record.data), record)
@@ -298,7 +336,7 @@ class Cache:
         if cached is not None:
             return cached.key, cached.value
         body = self.table.read(position)
-        return key_in(body), decode(body[0], payload_in(body), _NONE_SHARED)
+        return key_in(body), decode(body[0], payload_in(body))
 
     def _bypasses(self, position: int, size: int) -> bool:
         return size <= BYPASSING_BYTES_MAX and not self.budget.admits(self._first_number + position)
@@ -311,8 +349,8 @@ class Cache:
     def _uncached(self, key: bytes, record: Fetched) -> CachedKey:
         kind, payload = record.data[0], payload_in(record.data)
         value: Value
-        if record.is_whole() and (kind == STRING or kind >= PACKED):
-            value, weight = decode(kind, payload, _NONE_SHARED), weight_of(kind, payload)
+        if _is_plain(record):
+            value, weight = decode(kind, payload), weight_of(kind, payload)
         else:
             value = unloaded(kind, payload, record.size - len(record.data) + len(payload))
             weight = value.weight
@@ -334,19 +372,25 @@ class Cache:
 
     def _admit_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
         payload = payload_in(body)
-        value = decode(body[0], payload, _NONE_SHARED)
+        value = decode(body[0], payload)
         return self._admit_stored(key, value, position, weight_of(body[0], payload))
 
     def _admit_stored(self, key: bytes, value: Value, position: int, weight: int) -> CachedKey:
         cached = self._bypassing(key, value, position, weight)
         self._cold_bytes -= cached.stored_size
         size = memory_size(value)
-        # One pass over many large collections pins none of them.
-        cached.is_pinned = needs_pinning(value, size) and (
-            needs_preloading(value, size) or self.budget.was_missed(self._first_number + position)
-        )
+        cached.is_pinned = self._pins(value, size)
+        if isinstance(value, Hash) and value.deadlines is not None:
+            value.deadlines.indexed_ms = value.deadlines.earliest_ms()
         self._admit(cached, size)
         return cached
+
+    def _pins(self, value: Value, size: int) -> bool:
+        return needs_pinning(value, size)
+
+    def was_missed(self, cached: CachedKey) -> bool:
+        """Note that a key was just loaded, and return whether that has happened recently too."""
+        return self.budget.was_missed(self._first_number + cached.position)
 
     # --- changing ----------------------------------------------------------------------------
 
@@ -366,15 +410,15 @@ class Cache:
             self.add_stored(len(cached.key) + len(value) - cached.stored_size)
             return
         size = memory_size(value)
-        cached.is_pinned, cached.dirty_in = needs_pinning(value, size), self.epoch
+        cached.is_pinned, cached.dirty_in = self._pins(value, size), self.epoch
         self.dirty_count += 1
         self._cold_bytes -= cached.stored_size
         self._admit(cached, size)
 
     def unload(self, key: bytes) -> None:
-        """Evict a key now, even a pinned one, if it is cached and a record can hold its value."""
+        """Evict a key now, if it is cached and a record can hold its value."""
         cached = self.by_key.get(key)
-        if cached is not None and not needs_preloading(cached.value, memory_size(cached.value)):
+        if cached is not None and not self._pins(cached.value, memory_size(cached.value)):
             if cached.dirty_in != CLEAN:
                 self._write(cached)
             self._evict(cached)
@@ -390,10 +434,12 @@ class Cache:
 
     def add_cold(self, key: bytes, value: Value) -> bool:
         """Append a new key without caching it, if that is possible; return whether it was."""
-        if self.budget.limit_bytes == UNLIMITED or needs_preloading(value, memory_size(value)):
+        if self.budget.limit_bytes == UNLIMITED or self._pins(value, memory_size(value)):
             return False
         kind, payload = encode(value, VERBATIM_PACKER)
-        self.table.write(self.table.append(), key, kind, payload, False)
+        if isinstance(value, Hash) and value.deadlines is not None:
+            self._index_fields(key, value.deadlines)
+        self.table.write(self.table.append(), key, kind, payload, kind == EXPIRING_CODE)
         self.add_stored(len(key) + weight_of(kind, payload))
         return True
 
@@ -416,7 +462,7 @@ class Cache:
     def resize(self, cached: CachedKey) -> None:
         """Estimate the memory of a value that was changed or replaced."""
         size = memory_size(cached.value)
-        is_pinned = needs_pinning(cached.value, size) or (
+        is_pinned = self._pins(cached.value, size) or (
             cached.is_pinned and cached.key in self._attached
         )
         size += len(cached.key)
@@ -487,7 +533,7 @@ class Cache:
     def _count(self, cached: CachedKey, sign: int) -> None:
         size = cached.size if sign > 0 else -cached.size
         if cached.is_pinned:
-            self.pinned_bytes += size
+            self._pinned_bytes += size
         else:
             self._evictable_bytes += size
             self.budget.used_bytes += size + (CACHED_KEY_BYTES if sign > 0 else -CACHED_KEY_BYTES)
@@ -506,8 +552,8 @@ class Cache:
                 continue
             if cached.dirty_in != CLEAN:
                 if not isinstance(cached.value, bytes):
-                    # A reported change has pinned a large collection already; a lookup alone does not.
-                    if needs_preloading(cached.value, memory_size(cached.value)):
+                    # It may have grown without a call of `resize`.
+                    if self._pins(cached.value, memory_size(cached.value)):
                         self.resize(cached)
                         continue
                 elif cached.size > LARGE_BYTES and budget.postpones(cached.value):
@@ -520,42 +566,57 @@ class Cache:
         """Give a dirty value a new record; a pinned one must be pending."""
         key, value = cached.key, cached.value
         checkpoint = None if cached.dirty_in == self.epoch else self._checkpoint
-        is_preloaded = False
+        is_flagged = False  # release 0.4 preloads hashes with field deadlines too
         if isinstance(value, bytes) and len(value) <= ATTACHED_BYTES:
             kind, payload = STRING, value
         else:
-            size = memory_size(value)
-            is_frozen = checkpoint is not None and cached.is_pinned and self._defers_dump(value)
-            is_preloaded = is_frozen or needs_preloading(value, size)
-            if is_preloaded:
+            if isinstance(value, Hash) and value.deadlines is not None:
+                self._index_fields(key, value.deadlines)
+            if self._pins(value, memory_size(value)):
                 self.resize(cached)  # pins it: eviction does not examine a clean value
-            if is_frozen or (is_preloaded and needs_attachment(value, size)):
-                name = self._attach(key, value)
-                kind, payload = ATTACHED, size.to_bytes(WEIGHT_BYTES, "little") + name.encode()
+                self.saved_pinned.add(cached.position)
+                kind, payload = self._encode_pinned(key, value)
             else:
                 kind, payload = encode(value, VERBATIM_PACKER)
+            is_flagged = kind in (ATTACHED, PAGED, EXPIRING_CODE)
         growth = len(key) + weight_of(kind, payload) - cached.stored_size
         cached.stored_size += growth
         self.stored_bytes += growth
         cached.dirty_in = CLEAN
         self.dirty_count -= 1
         if checkpoint is None:
-            self.table.write(cached.position, key, kind, payload, is_preloaded)
+            self.table.write(cached.position, key, kind, payload, is_flagged)
         else:
-            self.table.write_saved(cached.position, key, kind, payload, is_preloaded)
+            self.table.write_saved(cached.position, key, kind, payload, is_flagged)
             self.saved_bytes += growth
             self.dumped_bytes += len(payload) if STRING < kind < PACKED else 0
             self.pending_count -= 1
 
+    def _encode_pinned(self, key: bytes, value: Value) -> tuple[int, bytes]:
+        size = memory_size(value)
+        weight = size.to_bytes(WEIGHT_BYTES, "little")
+        if isinstance(value, Container) and value.is_paged() and not self._is_portable:
+            return PAGED, weight + bytes([value.type_code]) + paged_head(value)
+        if needs_attachment(value, size):
+            return ATTACHED, weight + self._attach(key, value).encode()
+        return encode(value, VERBATIM_PACKER)
+
     # --- checkpoints -------------------------------------------------------------------------
 
-    def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
-        """Make all dirty values pending; call it between two commands."""
+    def begin_checkpoint(self, checkpoint: Checkpoint, is_portable: bool) -> None:
+        """Make all dirty values pending; call it between two commands.
+
+        A portable checkpoint has no subtables, so that release 0.4 can open it.
+        """
+        for cached in self.paged() if is_portable != self._is_portable else []:
+            self.will_change(cached)
+        self._is_portable = is_portable
+        self.saved_pinned = {cached.position for cached in self._pinned}
         self.epoch += 1
         self.pending_count = self.dirty_count
         self.saved_bytes, self.dumped_bytes = self.stored_bytes, 0
         self._checkpoint = checkpoint
-        self._next_pending = self._dumped_elements = 0
+        self._next_pending = 0
         for key, name in self._attached.items():
             checkpoint.keep(name)
             if key in self.by_key:  # otherwise it is lost
@@ -564,7 +625,6 @@ class Cache:
     def write_pending(self, cost_max: int) -> None:
         """Write some of the pending values. Passes repeat, because keys move in the lists."""
         evictable, pinned = self._evictable, self._pinned
-        self._dumped_elements = 0
         while self.pending_count and cost_max > 0:
             at = self._next_pending if self._next_pending < len(self.by_key) else 0
             self._next_pending = at + 1
@@ -573,8 +633,6 @@ class Cache:
             if cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
                 self._write(cached)
                 cost_max -= WRITE_COST + cached.size
-                if self._dumped_elements > AWAITED_ELEMENTS // 8:  # a list's take little memory
-                    return
 
     def end_checkpoint(self, is_committed: bool) -> None:
         """Forget the checkpoint. If it has failed, its attachments must be written again."""
@@ -586,12 +644,18 @@ class Cache:
                     self.will_change(self.by_key[key])
         self._attached_now, self._attached_strings = [], {}
 
-    def preloading(self, position: int, attachments: AttachmentReader) -> Steps[CachedKey]:
-        """Cache a flagged key of an opened checkpoint."""
+    def preloading(
+        self, position: int, attachments: AttachmentReader, open_paged: Callable[[bytes], Container]
+    ) -> Steps[CachedKey]:
+        """Cache a flagged key of an opened checkpoint. `open_paged` gets what follows the weight."""
         body = self.table.read(position)
-        if body[0] != ATTACHED:
-            return self._admit_record(key_in(body), position, body)
         key, payload = key_in(body), payload_in(body)
+        if body[0] == PAGED:
+            self._is_portable = False
+            paged = open_paged(payload[WEIGHT_BYTES:])
+            return self._admit_stored(key, paged, position, weight_of(PAGED, payload))
+        if body[0] != ATTACHED:
+            return self._admit_record(key, position, body)
         name = self._attached[key] = payload[WEIGHT_BYTES:].decode()
         try:
             value = yield from attachments.loading(name)
@@ -628,12 +692,6 @@ class Cache:
         if self.pending_count and cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
             self._write(cached)
 
-    def _defers_dump(self, value: Value) -> bool:
-        """Count a pending value, and return whether commands have waited for enough dumps."""
-        count = element_count(value)
-        self._dumped_elements += count
-        return count >= FROZEN_ELEMENTS_MIN and self._dumped_elements > AWAITED_ELEMENTS
-
     def _attach(self, key: bytes, value: Value) -> str:
         assert self._checkpoint is not None
         known = self._attached_strings.get(id(value))
@@ -651,6 +709,11 @@ class Cache:
             self._attached_strings[id(value)] = value, name
 
     # --- dropping ----------------------------------------------------------------------------
+
+    def write_pending_paged(self) -> None:
+        """Write the pending values that need their subtables for it."""
+        for cached in self.paged():
+            self._write_if_pending(cached)
 
     def drop(self) -> None:
         """Leave the budget and the store, although pending values can still be written."""

@@ -72,7 +72,7 @@ class MissSample:
         before, began = clock(), clock()
         record.file.fetch(record.address, True)
         read_at = clock()
-        decode(body[0], payload_in(body), [])  # for a collection, this is most of the cost
+        decode(body[0], payload_in(body))  # for a collection, this is most of the cost
         clock_seconds = began - before  # the clock is a system call, whose cost must not count
         self._timed_seconds += clock() - read_at - clock_seconds
         self._timed_seconds += COST_PER_READ * (read_at - began - clock_seconds)

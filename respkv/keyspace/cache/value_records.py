@@ -6,14 +6,17 @@
                       In place of the first mark a stream has its length, or 0 if release 0.4 wrote it
     PACKED + code     the bytes of the packed form
     ATTACHED          the weight u64, and the name of the file with the value (`attachments.py`)
+    PAGED             the weight u64, the type code u8, and the `paged_head` (`subtables.py`)
+    PAGE, NODE        in a subtable: the dump of a `Page`, or of a stream's `Node`
 
 The *weight* is what a value counts towards `maxmemory` while it is not cached.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from struct import Struct
 from typing import Final
 
+from respkv.keyspace.cache.page import Page, load_page
 from respkv.keyspace.packed.base import PACKED_BYTES, Packed
 from respkv.keyspace.packed.forms import PACKED_FORMS, packed_if_small
 from respkv.keyspace.strings.dump_reader import DumpReader
@@ -21,27 +24,25 @@ from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
 from respkv.keyspace.type_table.table import LOADERS, TYPE_NAMES
-from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.values import Container, Unloaded, Value
+from respkv.keyspace.types.stream_node import Node, load_node
+from respkv.keyspace.types.values import ATTACHED_BYTES, Container, Unloaded, Value
 from respkv.steps import Steps, finish
 
 STRING: Final = 0
 MUTABLE: Final = 64  # a string that was changed in place
 LONG: Final = 65  # a `LongString`; only in attachments
 ATTACHED: Final = 66
+PAGED: Final = 67
+PAGE: Final = 68
+NODE: Final = 69
 PACKED: Final = 128
 WEIGHT_BYTES: Final = 8
 _CONTAINER: Final = Struct("<QII")
 
-PINNED_ELEMENTS: Final = 512  # loading more would take a hundred times as long as a command
-# Serializing more would pause the server for several milliseconds.
-ATTACHED_ELEMENTS: Final = 16_384
-ATTACHED_BYTES: Final = 4 << 20
-# Between two steps of a checkpoint, commands wait for the dumps of this many pinned elements.
-# Further values that they change are frozen, unless an own file costs more than the dump.
-AWAITED_ELEMENTS: Final = 65_536
-FROZEN_ELEMENTS_MIN: Final = 1_024
+ATTACHED_ELEMENTS: Final = 16_384  # as `ATTACHED_BYTES`
+
+Loader = Callable[[int, DumpReader], Steps[Container]]  # takes the code of the dump
 
 
 def memory_size(value: Value) -> int:
@@ -63,26 +64,19 @@ def needs_attachment(value: Value, size: int) -> bool:
     return element_count(value) > ATTACHED_ELEMENTS
 
 
-def needs_preloading(value: Value, size: int) -> bool:
-    """Return whether a value must be cached at all times; field deadlines are indexed from there."""
-    return needs_attachment(value, size) or (
-        isinstance(value, Hash) and value.deadlines is not None
-    )
-
-
 def needs_pinning(value: Value, size: int) -> bool:
-    """Return whether a value stays in memory once it is cached."""
+    """Return whether a value must be cached at all times, as no record can stand for it."""
     if isinstance(value, (bytes, Packed)):
         return size > ATTACHED_BYTES
-    if isinstance(value, Container) and value.references() > PINNED_ELEMENTS:
-        return True
-    return needs_preloading(value, size)
+    return (isinstance(value, Container) and value.is_paged()) or needs_attachment(value, size)
 
 
 def encode(value: Value, packer: Packer) -> tuple[int, bytes]:
     """Return the kind and the payload for a value."""
     if isinstance(value, bytes):
         return STRING, value
+    if isinstance(value, (Page, Node)):
+        return PAGE if isinstance(value, Page) else NODE, value.dump()
     value = packed_if_small(value)
     if isinstance(value, Packed):
         return PACKED + value.dump_code(), value.data
@@ -99,7 +93,7 @@ def container_head(value: Container) -> bytes:
     return _CONTAINER.pack(value.memory_bytes(), *marks)
 
 
-def decode(kind: int, payload: bytes, shared: Sequence[bytes]) -> Value:
+def decode(kind: int, payload: bytes) -> Value:
     """Undo `encode`."""
     if kind == STRING:
         return payload
@@ -107,17 +101,26 @@ def decode(kind: int, payload: bytes, shared: Sequence[bytes]) -> Value:
         return PACKED_FORMS[kind - PACKED](payload)
     if kind == MUTABLE:
         return bytearray(payload)
-    return finish(decoding(kind, DumpReader(payload, shared)))
+    if kind == PAGE:
+        return load_page(payload)
+    if kind == NODE:
+        return load_node(DumpReader(payload))
+    return finish(decoding(kind, DumpReader(payload), load_object))
 
 
-def decoding(kind: int, payload: DumpReader) -> Steps[Value]:
+def load_object(code: int, dump: DumpReader) -> Steps[Container]:
+    """Return the container that a dump describes, with all its elements in memory."""
+    return LOADERS[code](dump)
+
+
+def decoding(kind: int, payload: DumpReader, load: Loader) -> Steps[Value]:
     """Like `decode`, in steps if the value is a large container."""
     if kind == LONG:
         return unpack_long(payload)
     if kind in (STRING, MUTABLE) or kind >= PACKED:
-        return decode(kind, payload.read_rest(), ())
+        return decode(kind, payload.read_rest())
     _, elements, element_bytes = payload.unpack(_CONTAINER)
-    value = yield from LOADERS[kind](payload)
+    value = yield from load(kind, payload)
     value.set_high_water_marks(elements, element_bytes)
     return value
 
@@ -136,7 +139,7 @@ def unloaded(kind: int, start: bytes, size: int) -> Unloaded:
 
 def weight_of(kind: int, payload: bytes) -> int:
     """Return the weight of a record's value. Checkpoints store their sum, so it must not change."""
-    if kind in (STRING, MUTABLE):
+    if kind in (STRING, MUTABLE, PAGE, NODE):
         return len(payload)
     if kind >= PACKED:
         return PACKED_BYTES + len(payload)

@@ -73,6 +73,9 @@ class Packed(Container):
     def free_some(self, items: int) -> int:
         return 0
 
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return elements_max < SMALL_ELEMENTS
+
 
 def are_short(items: list[bytes]) -> bool:
     """Return whether a packed value may hold each of these items."""

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 from respkv.errors import CommandError
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.strings.packed import pack_items, unpack_items
-from respkv.keyspace.types.frozen import FrozenParts
 from respkv.semantics import USER_QUOTA_SEMANTICS
 
 if TYPE_CHECKING:
@@ -163,7 +162,7 @@ class Requests:
         self._shared = Quota(self.forgotten)
         self._quotas: dict[bytes, Quota] = {}
         self.repeats = 0  # a node-local statistic
-        self._frozen: FrozenParts[Record] | None = None
+        self._frozen: dict[int, Record] | None = None  # unread records, by `id`
         # What `find` looked up last; `store` goes on from there.
         self._client = b""
         self._record: Record | None = None
@@ -265,9 +264,9 @@ class Requests:
 
     def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
         """Like `dump`, while the records change until `thaw` is closed. Empty chunks are steps."""
-        self._frozen = FrozenParts(list(self.records.values()), Record.copy)
+        self._frozen = unread = {id(each): each for each in reversed(self.records.values())}
         thaw.callback(self._thaw)
-        return self._chunks(self._frozen.read())
+        return self._chunks(unread.popitem()[1] for _ in range(len(unread)))
 
     def _thaw(self) -> None:
         self._frozen = None
@@ -275,8 +274,8 @@ class Requests:
     def _changeable(self, record: Record) -> Record:
         if record.quota.is_replaced:
             return self._own_copy(record)
-        if self._frozen is not None:
-            self._frozen.will_change(record)
+        if self._frozen is not None and self._frozen.get(id(record)) is record:
+            self._frozen[id(record)] = record.copy()
         return record
 
     def _own_copy(self, record: Record) -> Record:

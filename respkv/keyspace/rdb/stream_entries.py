@@ -26,7 +26,7 @@ def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
     fields: list[bytes] = []
     base = base_ms = base_sequence = missing = 0
     left = len(stream)
-    for node in stream.nodes:
+    for node in stream.nodes.all():
         data, ends = bytes(node.data), [0, *node.ends]
         ms, sequence = node.ms.tolist(), node.sequence.tolist()
         shares_fields = node.fields == fields

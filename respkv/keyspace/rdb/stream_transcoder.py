@@ -35,7 +35,7 @@ _NATIVE_END: Final = 1 << 60  # sums of smaller numbers fit in a machine word
 
 def transcode(base: int, packed: bytes, stream: Stream) -> tuple[int, bool]:
     """Append a listpack's first live entries; return how many, and whether it is valid and done."""
-    first = stream.firsts[-1] if stream.firsts else 0
+    first = stream.last_node().first if stream.nodes.count else 0
     parts = base | first | stream.last_id
     if len(packed) > _PACKED_BYTES_MAX or (parts >> 64 | parts & SEQUENCE_MASK) >= _NATIVE_END:
         return 0, False
@@ -90,11 +90,11 @@ class _Transcoder:
         fields_bytes: i64 = sum(map(len, fields))
         fields_packed_bytes = self._packed_bytes
         plain_bytes: i64 = 2 + integer_bytes(count + 3)  # the flags, and the number of elements
-        last_ms: i64 = stream.last_id >> 64 if stream.nodes else -1
+        last_ms: i64 = stream.last_id >> 64 if stream.nodes.count else -1
         last_sequence: i64 = stream.last_id & SEQUENCE_MASK
-        if stream.nodes:
+        if stream.nodes.count:
             self._use_last_node()
-        shares_fields = not stream.nodes or self._node_fields == fields
+        shares_fields = not stream.nodes.count or self._node_fields == fields
         elements: i64 = count + 4
         packed = self._packed
         end: i64 = len(packed) - 1
@@ -151,7 +151,7 @@ class _Transcoder:
         count = self._collected
         if count:
             self._collected = 0
-            self._stream.nodes[-1].append_stored(
+            self._stream.last_node().append_stored(
                 self._data[self._start : self._end],
                 self._ms[: 8 * count],
                 self._sequences[: 8 * count],
@@ -161,7 +161,7 @@ class _Transcoder:
             self._stream.count_appended(count)
 
     def _use_last_node(self) -> None:
-        node = self._stream.nodes[-1]
+        node = self._stream.last_node()
         room = NODE_ENTRIES_MAX - len(node.ends)
         first_ms: int = node.first >> 64
         first_sequence: int = node.first & SEQUENCE_MASK

@@ -1,12 +1,19 @@
 """Saves a keyspace as a checkpoint of its store, and opens it again.
 
-The manifest holds a snapshot's header chunk, a chunk of JSON with the semantics and each database's
-size, and a snapshot's chunks for the state outside the databases.
+The manifest holds a snapshot's header chunk, a chunk of JSON, and a snapshot's chunks for the state
+outside the databases. Subtables have negative numbers among its tables. The JSON has:
+
+    semantics   of the last entry
+    sizes       of each database
+    subtables   the highest number that one has had; omitted if it is 0, and in a portable checkpoint
+    hashes      by database: the head of its `ExpiringHashes`, and the positions to preload. Without
+                them all flagged positions are loaded, and the hashes among them are indexed
 """
 
 import json
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -14,6 +21,7 @@ from respkv.keyspace.cache.attachments import AttachmentReader
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.forms import loading_large
 from respkv.keyspace.snapshots.state import freeze_first_chunks, load_state_incrementally
 from respkv.log.damage import LogDamaged
 from respkv.steps import Steps, Work
@@ -27,15 +35,25 @@ WRITTEN_PER_STEP: Final = 256 << 10  # see `Cache.write_pending`; about a millis
 class KeyspaceCheckpoint:
     """Captures the state at its creation, between two entries. It must be closed."""
 
-    def __init__(self, keyspace: Keyspace) -> None:
-        store = keyspace.backing.store
+    def __init__(self, keyspace: Keyspace, is_portable: bool = False) -> None:
+        """A portable one has whole dumps in place of subtables, so release 0.4 can open it."""
+        store, registry = keyspace.backing.store, keyspace.backing.subtables
         assert store is not None
+        indexes = [database.expiring_hashes() for database in keyspace.databases]  # counts changes
+        keyspace.rearrange()
+        subtables = list(registry.by_number.values())
+        is_portable = is_portable and not any([each.table.rows.number for each in subtables])
         self._semantics = keyspace.context.semantics
-        self._caches = [database.cache for database in keyspace.databases]
-        self._checkpoint = Checkpoint(store, dict(enumerate(keyspace.tables())))
-        self._first_chunks = freeze_first_chunks(keyspace, self._checkpoint.on_close)
+        self._key_caches = [database.cache for database in keyspace.databases]
+        self._caches = [*self._key_caches, *([] if is_portable else subtables)]
+        self._last_subtable = 0 if is_portable else registry.last_number
+        self._indexes = [b"" if is_portable else index.head() for index in indexes]
+        tables = {db: cache.table for db, cache in enumerate(self._key_caches)}
+        tables.update({} if is_portable else {-each.number: each.table for each in subtables})
+        self._checkpoint = Checkpoint(store, tables)
+        self._first_chunks = freeze_first_chunks(keyspace, self._checkpoint.on_close, is_portable)
         for cache in self._caches:
-            cache.begin_checkpoint(self._checkpoint)
+            cache.begin_checkpoint(self._checkpoint, is_portable)
 
     def writing(self, name: str) -> Work[int]:
         """Make it durable under this name.
@@ -50,7 +68,8 @@ class KeyspaceCheckpoint:
                 cache.write_pending(WRITTEN_PER_STEP)
                 yield WRITTEN_PER_STEP
         yield from self._checkpoint.committing(name, self._chunks())
-        return self._checkpoint.written_bytes + sum([cache.dumped_bytes for cache in self._caches])
+        dumped_bytes = sum([cache.dumped_bytes for cache in self._key_caches])
+        return self._checkpoint.written_bytes + dumped_bytes
 
     def close(self) -> None:
         """End the checkpoint, complete or not."""
@@ -59,11 +78,20 @@ class KeyspaceCheckpoint:
         self._checkpoint.close()
 
     def _chunks(self) -> Iterator[bytes]:
-        sizes = {
-            db: cache.saved_bytes for db, cache in enumerate(self._caches) if cache.saved_bytes
+        caches = list(enumerate(self._key_caches))
+        fields: dict[str, object] = {
+            "semantics": self._semantics,
+            "sizes": {db: cache.saved_bytes for db, cache in caches if cache.saved_bytes},
         }
+        if self._last_subtable:
+            fields["subtables"] = self._last_subtable
+            fields["hashes"] = {
+                db: [self._indexes[db].hex(), sorted(cache.saved_pinned)]
+                for db, cache in caches
+                if self._indexes[db]
+            }
         yield next(self._first_chunks)
-        yield json.dumps({"semantics": self._semantics, "sizes": sizes}).encode()
+        yield json.dumps(fields).encode()
         yield from self._first_chunks
 
 
@@ -81,25 +109,37 @@ def opening_checkpoint(
     store = backing.store
     assert store is not None
     tables = yield from store.opening(name, checks_sizes=lost is None)
+    registry = backing.subtables
+    for number in [number for number in tables if number < 0]:
+        table = tables.pop(number)
+        yield from store.indexing(table)
+        registry.open(-number, table)
+    registry.unclaimed = set(registry.by_number)
     with closing(owner_chunks(store.volume, name)) as chunks:
         header, fields = next(chunks), json.loads(next(chunks))
+        registry.last_number = fields.get("subtables", 0)
         keyspace = yield from load_state_incrementally(chain([header], chunks), backing)
     keyspace.context.semantics = fields["semantics"]
-    attachments = AttachmentReader(store.volume)
+    attachments = AttachmentReader(store.volume, partial(loading_large, registry))
     for db, table in tables.items():
         database = keyspace.databases[db] = Database(backing, table)
         database.cache.add_stored(fields["sizes"].get(str(db), 0))
         yield from database.deadlines.indexing()
-        for position in (yield from store.indexing(table)):
+        flagged = yield from store.indexing(table)
+        if saved := fields.get("hashes", {}).get(str(db)):
+            database.expiring_hashes().load(bytes.fromhex(saved[0]))
+            flagged = sorted(set(saved[1]).intersection(flagged))
+        for position in flagged:
             try:
-                cached = yield from database.cache.preloading(position, attachments)
-                database.count(cached)
+                yield from database.preloading(position, attachments, saved is not None)
             except RecordLost:
-                pass
+                registry.unclaimed.clear()  # putting back an intact file undoes the loss
             except (LogDamaged, RecordDamaged) as error:
                 if lost is None:
                     raise
                 lost[db, position] = error.damage if isinstance(error, RecordDamaged) else error
             yield 0
+    for number in registry.unclaimed:  # of a lost key that was deleted
+        registry.by_number[number].drop()
     keyspace.select(0)
     return keyspace

@@ -11,7 +11,8 @@ A chunk is one kind byte and a body, little endian throughout:
     imports    I  see `positions/imports.py`; omitted if nothing was imported since the last flush
     restore    B  see `positions/restore.py`; omitted if nothing was ever restored
     requests   R  see `positions/requests.py`; omitted if RESPKV.ONCE was never used
-    feed       E  see `types/feed.py`; omitted if the change feed was never on
+    feed       E  see `types/feed.py`; omitted if the change feed was never on. In a checkpoint,
+                  a paged one is e, with a type code and a `paged_head` in place of the dump
     split ID   N  `Feed.split_id`, u128; omitted when it is 0
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
@@ -35,9 +36,10 @@ from struct import Struct, pack, unpack_from
 from typing import Final
 
 from respkv.errors import InvariantViolation
-from respkv.keyspace.cache.value_records import needs_attachment
+from respkv.keyspace.cache.value_records import load_object, needs_attachment
 from respkv.keyspace.database import Database
 from respkv.keyspace.packed.forms import packed_from_dump
+from respkv.keyspace.paged.forms import loading_large
 from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.dump_reader import DumpReader
@@ -50,6 +52,7 @@ from respkv.steps import Steps, finish
 
 VERSION: Final = 1
 CHUNK_BYTES: Final = 64 << 10
+PAGED_CHUNK_BYTES: Final = 1 << 20  # a longer container is loaded in its paged form
 CHUNK_DEADLINES: Final = CHUNK_BYTES // 12
 PART_BYTES: Final = 1 << 30  # of one chunk
 CHUNK_BYTES_MAX: Final = (1 << 32) - 1  # files with chunks have 32-bit sizes
@@ -179,14 +182,18 @@ def key_chunks(
             keys, values, size = [], [], 0
         if isinstance(value, Container):
             head = _CONTAINER.pack(b"C", db, value.dump_code(), len(key)) + key
-            if needs_attachment(value, value.memory_bytes()):
-                yield from _large_container(head, value, packer)
-            else:
-                yield head + value.dump(packer)
+            yield from container_chunks(head, value, packer)
         elif packer.is_long(value):
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
     if keys:
         yield _strings(db, keys, values, packer)
+
+
+def container_chunks(head: bytes, value: Container, packer: Packer) -> Iterable[bytes]:
+    """Return the chunk `head + value.dump(packer)`, in parts if it is large."""
+    if needs_attachment(value, value.memory_bytes()):
+        return _large_container(head, value, packer)
+    return [head + value.dump(packer)]
 
 
 def _large_container(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:
@@ -220,19 +227,31 @@ class Reader:
             self._parts = []
         return chunk
 
-    def begins_large_container(self, chunk: bytes) -> bool:
-        """Return whether a chunk is for `reading_container`, instead of `join` and `read`."""
+    def begins(self, kind: bytes, chunk: bytes, bytes_min: int = 0) -> bool:
+        """Return whether this is the first part of a chunk of this kind, or a whole, long one."""
         if self._parts:
             return False
-        return chunk[:2] == b"+C" or (chunk[:1] == b"C" and len(chunk) > CHUNK_BYTES)
+        return chunk[:2] == b"+" + kind or (chunk[:1] == kind and len(chunk) > bytes_min)
+
+    def dump_of(self, chunk: bytes, chunks: Iterator[bytes]) -> DumpReader:
+        """Return a reader for what `begins` in a chunk; its further parts are taken from `chunks`."""
+        return DumpReader(b"", self._shared, _joined_lazily(chunk, chunks))
+
+    def loading_value(self, code: int, chunk: bytes, dump: DumpReader) -> Steps[Container]:
+        """Return the container in the rest of a result of `dump_of`."""
+        if chunk[:1] == b"+" or len(chunk) > PAGED_CHUNK_BYTES:
+            value = yield from loading_large(self._databases[0].registry, code, dump)
+        else:
+            value = yield from load_object(code, dump)
+        dump.read_rest()
+        return value
 
     def reading_container(self, chunk: bytes, chunks: Iterator[bytes]) -> Steps[None]:
-        """Load the container that begins in `chunk`; its further parts are taken from `chunks`."""
-        dump = DumpReader(b"", self._shared, _joined_lazily(chunk, chunks))
+        """Load the key that `begins` in a chunk, instead of `join` and `read`."""
+        dump = self.dump_of(chunk, chunks)
         _, db, type_code, key_size = dump.unpack(_CONTAINER)
         key = dump.read(key_size)
-        value = yield from LOADERS[type_code](dump)
-        dump.read_rest()
+        value = yield from self.loading_value(type_code, chunk, dump)
         self._databases[db].load(key, value)
         yield dump.step(at_least=0)
 

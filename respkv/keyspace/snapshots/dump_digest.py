@@ -10,7 +10,7 @@ from typing import Final
 
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import Digest, key_chunks
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.keyspace.snapshots.state import feed_chunks, state_digest
 from respkv.keyspace.strings.digests import PLAIN_BYTES_MAX, StringHasher
 from respkv.keyspace.strings.packed import REPLACED
 
@@ -38,6 +38,10 @@ class DumpDigest:
         elif chunk[:2] == b"+C" and not self._has_parts:
             self._is_in_container = True
             self._add_keys(chunk[1:], 1, False)
+        elif chunk[:2] == b"+E" and not self._has_parts:
+            self._is_in_container = True
+            for hashed in feed_chunks(self._keyspace.feed, self._hashes):
+                self._digest.add(hashed)
         elif self._has_parts or kind == b"+":
             self._has_parts = True
         elif kind == b"S":

@@ -4,6 +4,7 @@ A dump has the lengths of all strings before their contents, so the container is
 once. It must not change meanwhile.
 """
 
+from array import array
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from struct import pack
@@ -11,7 +12,8 @@ from typing import Final
 
 from respkv.keyspace.strings.digests import HASH_BYTES, PLAIN_BYTES_MAX, StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.frozen import PIECE_BYTES, Piece
+from respkv.keyspace.types.pieces import PIECE_BYTES, Piece
+from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.values import Container
 
 PACKED_BYTES_MAX: Final = 1 << 20  # of the strings that are copied at once
@@ -29,23 +31,24 @@ def hashed_pieces(
     head: bytes, value: Container, hashes: StringHasher
 ) -> tuple[int, Iterator[bytes]]:
     """Return the size of `head + value.dump(hashes)`, and its pieces."""
-    size, count, has_hashes = len(head), 0, False
+    size, has_hashes = len(head), False
+    lengths: list[array[int]] = []
     for piece in _pieces(value):
         if not isinstance(piece, list):
             size += len(piece)
             continue
-        count += len(piece)
+        lengths.append(array("I", map(len, piece)))
         for item in piece:
             is_hashed = len(item) > PLAIN_BYTES_MAX
             size += HASH_BYTES if is_hashed else len(item)
             has_hashes = has_hashes or is_hashed
-    lengths = map(partial(_lengths, "Q" if has_hashes else "I"), _strings(value))
-    size += count * (8 if has_hashes else 4)
-    return size, _even(head, _dump(value, lengths, hashes.contents))
+    size += sum(map(len, lengths)) * (8 if has_hashes else 4)
+    packed = map(partial(_packed, "Q" if has_hashes else "I"), lengths)
+    return size, _even(head, _dump(value, packed, hashes.contents))
 
 
-def _lengths(code: str, items: list[bytes]) -> bytes:
-    return pack(f"<{len(items)}{code}", *map(len, items))
+def _packed(code: str, numbers: "array[int]") -> bytes:
+    return pack(f"<{len(numbers)}{code}", *numbers)
 
 
 def _dump(
@@ -71,7 +74,7 @@ def _pieces(value: Container) -> Iterator[Piece]:
 
 
 def _strings(value: Container) -> Iterator[list[bytes]]:
-    for piece in _pieces(value):
+    for piece in () if isinstance(value, Stream) else _pieces(value):  # a stream's dump has none
         if isinstance(piece, list):
             yield piece
 

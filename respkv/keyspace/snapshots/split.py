@@ -1,12 +1,12 @@
 """The logged steps that divide a keyspace in two. One that does not fit the state does nothing."""
 
 from respkv.errors import SlotMoved
-from respkv.keyspace.database import Database
 from respkv.keyspace.halves import Half, Halves
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.snapshots.feed_streams import name_obstacle, rename_feed, split_feed
 from respkv.keyspace.snapshots.state import inherited_chunks, load_state
+from respkv.keyspace.types.stream import Stream
 from respkv.storage.damage import RecordDamaged
 
 
@@ -68,6 +68,10 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
     if halves is None or halves.keys_left() or split_obstacle(keyspace, halves.layout):
         return
     halves.move_large_values()
+    if keyspace.feed.stream.is_paged():
+        stream = halves.lower.adopt(keyspace.feed.stream)
+        assert isinstance(stream, Stream)
+        keyspace.feed.use(stream)
     keyspace.split.halves = keyspace.touched = None
     layout, number = halves.layout, halves.layout.count - 1
     keyspace.split.record(layout.parent_of(number), layout)
@@ -78,17 +82,11 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
         child.split.voters = voters
         child.feed, child.has_feed = feed, keyspace.has_feed
         child.requests = keyspace.requests.copy()
-        _use(child, halves.upper)
+        child.use_backing(halves.upper.backing, halves.upper.database)
     for call in list(keyspace.blocked.by_id.values()):
         if slot_of(call.keys[0]) >= halves.first_upper_slot:
             keyspace.blocked.answer(call, SlotMoved())
     for database in keyspace.databases:
         keyspace.local.lazy_free.add_database(database)
     keyspace.backing.close()
-    _use(keyspace, halves.lower)
-
-
-def _use(keyspace: Keyspace, half: Half) -> None:
-    keyspace.backing = half.backing
-    keyspace.databases = [half.database, *[Database(half.backing) for _ in keyspace.databases[1:]]]
-    keyspace.select(0)
+    keyspace.use_backing(halves.lower.backing, halves.lower.database)

@@ -7,11 +7,18 @@ from typing import Final, NamedTuple
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import paged_head
 from respkv.keyspace.cluster_wide.versioned import VersionedState
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.forms import open_paged
 from respkv.keyspace.snapshots import chunk_format
 from respkv.keyspace.strings.digests import StringHasher
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import SharedStrings
+from respkv.keyspace.types.feed import Feed
+from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.values import Container
 from respkv.semantics import SHARED_STRINGS_SEMANTICS
 from respkv.steps import Steps, finish
 
@@ -26,8 +33,11 @@ def state_digest(keyspace: Keyspace) -> bytes:
 
 def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     """Return the chunks that the digest covers; nothing may change the keyspace meanwhile."""
-    yield from first_chunks(keyspace)
     hashes = StringHasher()
+    yield _header(keyspace)
+    for section in SECTIONS:
+        is_feed = section.dump is _dump_feed
+        yield from feed_chunks(keyspace.feed, hashes) if is_feed else section.dump(keyspace)
     for db, database in enumerate(keyspace.databases):
         if database.size() or database.deadlines.count:
             yield from chunk_format.digest_chunks(db, database, hashes)
@@ -60,10 +70,12 @@ def inherited_chunks(keyspace: Keyspace) -> Iterator[bytes]:
             yield from section.dump(keyspace)
 
 
-def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack) -> Iterator[bytes]:
+def freeze_first_chunks(keyspace: Keyspace, thaw: ExitStack, is_portable: bool) -> Iterator[bytes]:
     """Like `first_chunks`, while the state changes until `thaw` is closed. Empty chunks are steps."""
     sections = [
-        section.freeze(keyspace, thaw) if section.freeze else list(section.dump(keyspace))
+        section.freeze(keyspace, thaw, is_portable)
+        if section.freeze
+        else list(section.dump(keyspace))
         for section in SECTIONS
     ]
     return chain([_header(keyspace)], *sections)
@@ -98,9 +110,13 @@ def load_state_incrementally(
             keyspace.now_ms = keyspace.context.leader_ms = now_ms
             keyspace.load_counters(counters)
             reader = chunk_format.Reader(keyspace.databases)
-        elif reader.begins_large_container(chunk):
+        elif reader.begins(b"C", chunk, chunk_format.CHUNK_BYTES):
             yield from reader.reading_container(chunk, unread)
             continue
+        elif reader.begins(b"E", chunk):
+            dump = reader.dump_of(chunk, unread)
+            _load_feed_head(keyspace, dump)
+            _use_feed(keyspace, (yield from reader.loading_value(Stream.type_code, chunk, dump)))
         elif joined := reader.join(chunk):
             if section := _SECTION_OF_TAG.get(joined[:1]):
                 section.load(keyspace, joined)
@@ -126,7 +142,7 @@ class Section(NamedTuple):
     tag: bytes
     dump: Callable[[Keyspace], Iterable[bytes]]
     load: Callable[[Keyspace, bytes], None]
-    freeze: Callable[[Keyspace, ExitStack], Iterable[bytes]] | None = None
+    freeze: Callable[[Keyspace, ExitStack, bool], Iterable[bytes]] | None = None
     is_inherited: bool = True
 
 
@@ -172,21 +188,44 @@ def _load_requests(keyspace: Keyspace, chunk: bytes) -> None:
     keyspace.requests.load(chunk)
 
 
-def _freeze_requests(keyspace: Keyspace, thaw: ExitStack) -> Iterable[bytes]:
+def _freeze_requests(keyspace: Keyspace, thaw: ExitStack, is_portable: bool) -> Iterable[bytes]:
     return keyspace.requests.freeze(thaw)
 
 
-def _dump_feed(keyspace: Keyspace) -> Iterator[bytes]:
-    if keyspace.feed.name:
-        yield from chunk_format.in_parts(keyspace.feed.dump(), chunk_format.PART_BYTES)
+def feed_chunks(feed: Feed, packer: Packer) -> Iterable[bytes]:
+    """Return the chunk of the change feed, if it has one; see `container_chunks`."""
+    if not feed.name:
+        return ()
+    return chunk_format.container_chunks(b"E" + feed.dump_head(), feed.stream, packer)
 
 
-def _freeze_feed(keyspace: Keyspace, thaw: ExitStack) -> Iterable[bytes]:
-    return chunk_format.as_parts(keyspace.feed.freeze(thaw)) if keyspace.feed.name else ()
+def _dump_feed(keyspace: Keyspace) -> Iterable[bytes]:
+    return feed_chunks(keyspace.feed, SharedStrings())
 
 
-def _load_feed(keyspace: Keyspace, chunk: bytes) -> None:
-    keyspace.feed.load(chunk)
+def _freeze_feed(keyspace: Keyspace, thaw: ExitStack, is_portable: bool) -> Iterable[bytes]:
+    head, stream = keyspace.feed.dump_head(), keyspace.feed.stream
+    if not stream.is_paged():
+        return list(_dump_feed(keyspace))
+    if is_portable:
+        return chunk_format.container_chunks(b"E" + head, stream.view(), SharedStrings())
+    return [b"e%b%c%b" % (head, stream.type_code, paged_head(stream))]
+
+
+def _open_feed(keyspace: Keyspace, chunk: bytes) -> None:
+    dump = DumpReader(chunk)
+    _load_feed_head(keyspace, dump)
+    _use_feed(keyspace, open_paged(keyspace.backing.subtables, dump.read_rest()))
+
+
+def _load_feed_head(keyspace: Keyspace, dump: DumpReader) -> None:
+    dump.read(1)
+    keyspace.feed.load_head(dump)
+
+
+def _use_feed(keyspace: Keyspace, stream: Container) -> None:
+    assert isinstance(stream, Stream)
+    keyspace.feed.use(stream)
     keyspace.has_feed = keyspace.feed.keep > 0
     for call in keyspace.blocked.by_id.values():  # their chunk comes first
         keyspace.feed.note_blocked(call.db, call.keys)
@@ -222,7 +261,7 @@ SECTIONS: Final = (
     Section(b"I", _dump_imports, _load_imports),
     Section(b"B", _dump_restore, lambda keyspace, chunk: keyspace.restore.load(chunk)),
     Section(b"R", _dump_requests, _load_requests, _freeze_requests, is_inherited=False),
-    Section(b"E", _dump_feed, _load_feed, _freeze_feed, is_inherited=False),
+    Section(b"e", _dump_feed, _open_feed, _freeze_feed, is_inherited=False),
     Section(b"N", _dump_split_id, _load_split_id, is_inherited=False),
     _versioned(b"F", lambda keyspace: keyspace.libraries),
     _versioned(b"U", lambda keyspace: keyspace.users),

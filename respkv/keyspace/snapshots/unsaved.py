@@ -1,12 +1,21 @@
 """What the next checkpoint has to write: estimates of it, and additions after damage."""
 
+from respkv.keyspace.cache.cache import Cache
 from respkv.keyspace.keyspace import Keyspace
+from respkv.log.damage import LogDamaged
+from respkv.semantics import PAGES_SEMANTICS
 from respkv.storage.table import Table
 
 
 def dirty_bytes(keyspace: Keyspace) -> int:
     """Estimate the size of the values that have no current record."""
-    return sum([database.cache.dirty_bytes() for database in keyspace.databases])
+    is_portable = keyspace.context.semantics < PAGES_SEMANTICS
+    return sum([cache.dirty_bytes(is_portable) for cache in _caches(keyspace)])
+
+
+def _caches(keyspace: Keyspace) -> list[Cache]:
+    caches = [database.cache for database in keyspace.databases]
+    return [*caches, *keyspace.backing.subtables.by_number.values()]
 
 
 def detached_bytes(keyspace: Keyspace) -> int:
@@ -21,7 +30,18 @@ def detached_bytes(keyspace: Keyspace) -> int:
 
 def rewrite_record(keyspace: Keyspace, table: Table, position: int) -> bool:
     """Replace a damaged record; return False if its value is not cached."""
-    return keyspace.databases[keyspace.tables().index(table)].cache.rewrite(position)
+    return any([cache.rewrite(position) for cache in _caches(keyspace) if cache.table is table])
+
+
+def lost_values(keyspace: Keyspace) -> list[tuple[int, LogDamaged, bytes | None]]:
+    """Return the database, the damage and, if it is known, the key of each lost value."""
+    found: list[tuple[int, LogDamaged, bytes | None]] = []
+    for db, database in enumerate(keyspace.databases):
+        found += [(db, *loss) for loss in database.cache.table.lost.values()]
+        losses = [database.paged_loss_of(cached.key) for cached in database.cache.paged()]
+        found += [(db, loss.damage, loss.key) for loss in losses if loss is not None]
+    losses = [subtable.loss() for subtable in keyspace.feed.stream.subtables()]
+    return found + [(0, loss.damage, keyspace.feed.name) for loss in losses if loss is not None]
 
 
 def rewrite_files(keyspace: Keyspace) -> None:

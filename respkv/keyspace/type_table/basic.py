@@ -38,7 +38,6 @@ from respkv.keyspace.types.set import loading as loading_set
 from respkv.keyspace.types.values import StringValue
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset import loading as loading_zset
-from respkv.steps import finish
 
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
 
@@ -239,7 +238,7 @@ class HashType(_Collection):
         if hash_.set_all(items) * 2 != len(items):
             raise BadDataFormat
         if isinstance(content, ExpiringHash):
-            finish(hash_.ensure_deadlines().setting_all(array("Q", content.deadlines)))
+            hash_.ensure_deadlines().set_all(array("Q", content.deadlines))
         return hash_
 
     def content_of(self, value: Hash, now_ms: int) -> Fields:

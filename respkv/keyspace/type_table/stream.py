@@ -17,7 +17,7 @@ from respkv.keyspace.type_table.base import (
 )
 from respkv.keyspace.type_table.basic import fields_as_json
 from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Stream, loading
-from respkv.keyspace.types.stream_groups import Consumer, Delivery, Group, hashed_id
+from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
 
 
 class StreamType(DataType):
@@ -47,7 +47,7 @@ class StreamType(DataType):
                 entries_read = stream.entries_up_to(each.last_id, strict=False)
             group = Group(each.name, each.last_id, entries_read)
             for name, seen_ms, active_ms in each.consumers:
-                group.consumers[name] = Consumer(name, seen_ms, active_ms)
+                group.consumer(name, seen_ms).active_ms = active_ms
             for pending in each.pending:
                 owner = (
                     group.released
@@ -56,7 +56,8 @@ class StreamType(DataType):
                 )
                 group.add(pending.entry_id, Delivery(owner, pending.time_ms, pending.deliveries))
             for entry_id in each.released:
-                group.release(entry_id, group.deliveries[hashed_id(entry_id)])
+                delivery = group.deliveries[hashed_id(entry_id)]
+                group.release(entry_id, delivery, delivery.count)
             stream.groups[each.name] = group
         return stream
 

@@ -1,16 +1,11 @@
 """The change feed of one partition: a stream of key events that is part of the replicated state."""
 
-from collections.abc import Iterator
-from contextlib import ExitStack
-from itertools import chain
 from struct import Struct
 from typing import Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.packed import pack_items
 from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream import loading as loading_stream
-from respkv.steps import finish
 
 FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `snapshots/feed_streams.py`
 # Events about a whole database. Their key is empty, and prefixes do not apply to them.
@@ -19,7 +14,7 @@ SWAPPED: Final = b"swapdb"
 
 DEFAULT_KEEP: Final = 1_000_000  # of all streams together
 TRIM_BATCH_MAX: Final = 1_000
-_HEADER: Final = Struct("<sQ16sII")  # kind, keep, horizon, number and bytes of the packed names
+_HEADER: Final = Struct("<Q16sII")  # keep, horizon, number and bytes of the packed names
 
 
 class Feed:
@@ -72,11 +67,12 @@ class Feed:
         surplus = self.stream.length - keep
         if surplus <= 0:
             return
-        for node in self.stream.nodes:
-            if surplus <= node.live:
-                self.stream.horizon = node.id_at(node.first_live() + surplus - 1)
-                break
-            surplus -= node.live
+        nodes, at = self.stream.nodes, 0
+        while surplus > (live := nodes.live_at(at)):
+            surplus -= live
+            at += 1
+        node = nodes.at(at, 1)
+        self.stream.horizon = node.id_at(node.first_live() + surplus - 1)
         self.stream.trim(keep, 0, False, 0)
 
     def note_blocked(self, db: int, keys: list[bytes]) -> None:
@@ -84,24 +80,21 @@ class Feed:
         if self.name in keys and db not in self.awaited_in:
             self.awaited_in = sorted([*self.awaited_in, db])
 
-    def dump(self) -> bytes:
-        """Return the feed as one snapshot chunk."""
-        return self._dump_head() + self.stream.dump()
+    def use(self, stream: Stream) -> None:
+        """Replace the stream by one with the same entries and groups."""
+        stream.horizon, self.stream = self.stream.horizon, stream
+        for subtable in stream.subtables():
+            subtable.owner = self.name
 
-    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
-        """Return that chunk in pieces, like `Container.freeze`."""
-        return chain([self._dump_head()], self.stream.freeze(thaw))
-
-    def _dump_head(self) -> bytes:
+    def dump_head(self) -> bytes:
+        """Return what precedes the stream in the feed's chunk, apart from the chunk's kind."""
         names = pack_items([self.name, *self.prefixes])
         horizon = self.stream.horizon.to_bytes(16, "big")
-        header = _HEADER.pack(b"E", self.keep, horizon, 1 + len(self.prefixes), len(names))
-        return header + names
+        return _HEADER.pack(self.keep, horizon, 1 + len(self.prefixes), len(names)) + names
 
-    def load(self, chunk: bytes) -> None:
-        """Restore the feed from a chunk that `dump` returned."""
-        _, self.keep, horizon, count, size = _HEADER.unpack_from(chunk)
-        names = unpack_items(chunk, _HEADER.size, count)
+    def load_head(self, dump: DumpReader) -> None:
+        """Adopt a result of `dump_head`; the caller then calls `use`."""
+        self.keep, horizon, count, _ = dump.unpack(_HEADER)
+        names = dump.strings(count)
         self.name, self.prefixes = names[0], names[1:]
-        self.stream = finish(loading_stream(DumpReader(chunk[_HEADER.size + size :])))
         self.stream.horizon = int.from_bytes(horizon, "big")

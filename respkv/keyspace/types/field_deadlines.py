@@ -9,8 +9,7 @@ from array import array
 from typing import Final
 
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
-from respkv.keyspace.types.zset_index import SORTED_AT_ONCE, ScoreIndex
-from respkv.steps import Steps, finish
+from respkv.keyspace.types.zset_index import ScoreIndex
 
 NEVER: Final = (1 << 64) - 1  # the deadline of a field that has none
 UNSORTED_MAX: Final = 16  # fields; a sorted index takes 700 bytes, and scanning these 1 µs
@@ -43,24 +42,23 @@ class FieldDeadlines:
         """Set the deadline of an existing field; NEVER removes it."""
         position = self._fields.positions[field]
         self._forget(field, position)
-        self._fields.will_change(position)
         self.by_position[position] = deadline_ms
         if deadline_ms != NEVER:
             self.count += 1
             if self._sorted is not None:
                 self._sorted.add(float(deadline_ms), self._fields.items[position])
 
-    def setting_all(self, by_position: "array[int]") -> Steps[None]:
+    def set_all(self, by_position: "array[int]") -> None:
         """Replace the deadlines of all fields."""
         self.by_position = by_position
         self.count = len(by_position) - by_position.count(NEVER)
         if self._sorted is not None:
-            yield from self._sorting()
+            self._sort()
 
     def fields_added(self, count: int) -> None:
         """Follow the hash, which has appended `count` fields."""
         if self._sorted is None and len(self._fields) > UNSORTED_MAX:
-            finish(self._sorting())
+            self._sort()
         self.by_position.extend([NEVER] * count)
 
     def field_removed(self, field: bytes, position: int) -> None:
@@ -122,14 +120,10 @@ class FieldDeadlines:
             if self._sorted is not None:
                 self._sorted.remove(float(deadline_ms), field)
 
-    def _sorting(self) -> Steps[None]:
-        times: array[float] = array("d")
-        expiring: list[bytes] = []
-        for at, deadline_ms in enumerate(self.by_position):
-            if deadline_ms != NEVER:
-                times.append(deadline_ms)
-                expiring.append(self._fields.items[at])
-            if not (at + 1) % SORTED_AT_ONCE:
-                yield 0
+    def _sort(self) -> None:
+        expiring = [at for at, deadline_ms in enumerate(self.by_position) if deadline_ms != NEVER]
         self._sorted = ScoreIndex()
-        yield from self._sorted.filling(times, expiring)
+        self._sorted.update(
+            [float(self.by_position[at]) for at in expiring],
+            [self._fields.items[at] for at in expiring],
+        )

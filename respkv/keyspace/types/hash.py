@@ -1,7 +1,6 @@
 """The hash type: fields and values in parallel dense lists."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from struct import pack
 from typing import ClassVar, Final
 
@@ -10,17 +9,17 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
-from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
-from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
+from respkv.keyspace.types.indexed_set import BULK, IndexedContainer, IndexedSet, Rows, close_gap
 from respkv.keyspace.types.memory_estimate import strings_overhead
-from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container, Value
+from respkv.keyspace.types.pieces import Column, Piece, column_pieces, dump_columns
+from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, SMALL_PEAK, Value
 from respkv.steps import Steps
 
 HASH_BYTES: Final = 420  # an empty one
 EXPIRING_CODE: Final = 6  # of a dump that ends with the deadlines, u64 for each field
 
 
-class Hash(Container):
+class Hash(IndexedContainer):
     """Fields in log order; `values[i]` belongs to `fields.items[i]`.
 
     Expired fields stay until a log entry removes them. Only methods that take `now_ms` skip them.
@@ -41,6 +40,9 @@ class Hash(Container):
 
     def __len__(self) -> int:
         return len(self.values)
+
+    def rows(self, start: int, end: int) -> Rows:
+        return self.fields.items[start:end], self.values[start:end]
 
     def get(self, field: bytes, now_ms: int = 0) -> bytes | None:
         """Return the value of `field`, None when it is not there or has expired by `now_ms`."""
@@ -70,7 +72,6 @@ class Hash(Container):
         position = self.fields.positions.get(field, -1)
         if position >= 0:
             self.payload_bytes += len(value) - len(self.values[position])
-            self.fields.will_change(position)
             self.values[position] = value
         else:
             self.fields.positions[field] = len(self.values)
@@ -131,6 +132,9 @@ class Hash(Container):
             and self.deadlines is None
         )
 
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return len(self.fields.items) > elements_max or self.payload_bytes > ATTACHED_BYTES
+
     def encoding(self, limits: Limits) -> bytes:
         if self.deadlines is not None:
             return b"hashtable"  # as in Valkey
@@ -169,14 +173,7 @@ class Hash(Container):
 
     def pieces(self) -> Iterator[Piece]:
         head, columns = self._dump_layout()
-        return FrozenColumns(head, columns).pieces()
-
-    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
-        head, columns = self._dump_layout()
-        return self.fields.freeze(head, columns, thaw)
-
-    def is_frozen(self) -> bool:
-        return self.fields.is_frozen()
+        return column_pieces(head, columns)
 
     def _dump_layout(self) -> tuple[bytes, list[Column]]:
         columns: list[Column] = [self.fields.items, self.values]
@@ -228,5 +225,5 @@ def loading(dump: DumpReader) -> Steps[Hash]:
 def loading_expiring(dump: DumpReader) -> Steps[Hash]:
     """Like `loading`, for a dump with deadlines."""
     hash_ = yield from loading(dump)
-    yield from hash_.ensure_deadlines().setting_all(dump.numbers("Q", len(hash_)))
+    hash_.ensure_deadlines().set_all(dump.numbers("Q", len(hash_)))
     return hash_

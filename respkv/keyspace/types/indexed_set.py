@@ -1,12 +1,12 @@
 """A set of byte strings in a dense list, for O(1) random picks and cursor scans."""
 
-from collections.abc import Iterator, MutableSequence
-from contextlib import ExitStack
-from typing import Final, TypeVar
+from collections.abc import MutableSequence
+from typing import Any, Final, TypeVar
 
-from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece
 from respkv.keyspace.types.memory_estimate import positions_bytes, strings_overhead
+from respkv.keyspace.types.values import Container
 
+Rows = tuple[list[bytes], Any]  # fields or members, and their values or scores if they have any
 Item = TypeVar("Item")
 
 BULK: Final = 16  # items; adding this many together is faster than one by one
@@ -19,7 +19,6 @@ class IndexedSet:
     def __init__(self) -> None:
         self.items: list[bytes] = []
         self.positions: dict[bytes, int] = {}
-        self._frozen: FrozenColumns | None = None
 
     def __len__(self) -> int:
         return len(self.items)
@@ -83,12 +82,6 @@ class IndexedSet:
 
     def _close(self, position: int) -> None:
         items, positions = self.items, self.positions
-        if self._frozen is not None:
-            self._frozen.will_change(position)
-            for moved in range(
-                position if len(items) <= ORDERED_MAX else len(items) - 1, len(items)
-            ):
-                self._frozen.will_change(moved)
         if len(items) <= ORDERED_MAX:
             del items[position]
             for moved in range(position, len(items)):
@@ -98,24 +91,6 @@ class IndexedSet:
         if position < len(items):
             items[position] = last
             positions[last] = position
-
-    def freeze(self, head: bytes, columns: list[Column], thaw: ExitStack) -> Iterator[Piece]:
-        """Like `Container.freeze`, for `items` and the columns that are parallel to it."""
-        self._frozen = FrozenColumns(head, columns)
-        thaw.callback(self._thaw)
-        return self._frozen.pieces()
-
-    def _thaw(self) -> None:
-        self._frozen = None
-
-    def is_frozen(self) -> bool:
-        """Return whether a checkpoint reads the columns."""
-        return self._frozen is not None
-
-    def will_change(self, position: int) -> None:
-        """Announce that a parallel column is overwritten at a position."""
-        if self._frozen is not None:
-            self._frozen.will_change(position)
 
     def overhead_bytes(self) -> int:
         """Return the estimated memory besides the bytes of the items."""
@@ -140,17 +115,17 @@ class IndexedSet:
             self.positions.popitem()
         return count
 
-    def scan(self, cursor: int, count: int) -> tuple[int, int, int]:
-        """Return the next cursor and the range of positions to visit, which are walked downwards.
 
-        A cursor is the number of positions still to visit (0 at the start: all). So an item that
-        fills the gap of a removed one never moves from an unvisited position to a visited one.
-        """
-        end = len(self.items)
-        if 0 < cursor < end:
-            end = cursor
-        start = max(end - count, 0)
-        return start, start, end
+class IndexedContainer(Container):
+    """A hash, set or sorted set: elements at dense positions, in the order of an `IndexedSet`."""
+
+    def rows(self, start: int, end: int) -> Rows:
+        """Return the elements at the positions start <= position < end, in new sequences."""
+        raise NotImplementedError
+
+    def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
+        """Return those of `members` that a set or sorted set has, or else those that it lacks."""
+        raise NotImplementedError
 
 
 def close_gap(items: MutableSequence[Item], position: int) -> None:

@@ -1,7 +1,6 @@
 """The list type: a sequence of blocks, similar to Redis' quicklist."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from struct import pack
 from typing import ClassVar, Final
 
@@ -9,17 +8,16 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, VERBATIM_PACKER, Packer, share_equal
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import PIECE_ITEMS, FrozenParts, Piece
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
-from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
+from respkv.keyspace.types.pieces import Piece
+from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, Container
 from respkv.steps import Steps
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
 LIST_BYTES: Final = 200
 BLOCK_BYTES: Final = 170
 LOOSE_ITEM_BYTES: Final = 48
-PART_ITEMS: Final = 32 * BLOCK_ITEMS
 
 
 class List(Container):
@@ -37,7 +35,6 @@ class List(Container):
         self.payload_bytes: int = 0
         self._blocks: list[Block] = []
         self._packed_items: int = 0
-        self._frozen: FrozenParts[Block] | None = None
         if items:
             self.push(items, left=False)
 
@@ -180,13 +177,10 @@ class List(Container):
         return other
 
     def parts(self) -> Iterator[list[bytes]]:
-        """Yield all items, some thousands at a time; nothing may change the list meanwhile."""
-        for start in range(0, self.count, PART_ITEMS):
-            yield self.between(start, min(start + PART_ITEMS, self.count))
-
-    def pop_part(self, left: bool = True) -> list[bytes]:
-        """Pop at most `PART_ITEMS` items from one end."""
-        return self.pop_some(PART_ITEMS, left)
+        """Yield all items, a bounded number at a time; nothing may change the list meanwhile."""
+        step = self.part_items()
+        for start in range(0, self.count, step):
+            yield self.between(start, min(start + step, self.count))
 
     # --- by value ----------------------------------------------------------------------------
 
@@ -267,8 +261,6 @@ class List(Container):
 
     def _loose(self, block: Block) -> list[bytes]:
         """Unpack a block if necessary and return its mutable item list."""
-        if self._frozen is not None:
-            self._frozen.will_change(block)
         if block.packed:
             block.unpack()
             self._packed_items -= block.count
@@ -300,6 +292,9 @@ class List(Container):
     def is_small(self) -> bool:
         return self.count <= SMALL_ELEMENTS and self.payload_bytes < SHORT_BYTES * self.count
 
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return self.count > elements_max or self.payload_bytes > ATTACHED_BYTES
+
     def encoding(self, limits: Limits) -> bytes:
         return b"quicklist"
 
@@ -323,15 +318,8 @@ class List(Container):
         return head + packer.pack_parts(self.parts(), longest)
 
     def pieces(self) -> Iterator[Piece]:
-        return _pieces(self._dump_head(), iter(self._blocks))
-
-    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
-        self._frozen = FrozenParts(self._blocks, Block.copy)
-        thaw.callback(self._thaw)
-        return _pieces(self._dump_head(), self._frozen.read())
-
-    def _thaw(self) -> None:
-        self._frozen = None
+        yield self._dump_head()
+        yield from self.parts()
 
     def _dump_head(self) -> bytes:
         return pack("<I", self.count)
@@ -340,17 +328,6 @@ class List(Container):
         freed = min(items, self.count)
         self.drop(freed, left=False)
         return freed
-
-
-def _pieces(head: bytes, blocks: Iterator[Block]) -> Iterator[Piece]:
-    yield head
-    items: list[bytes] = []
-    for block in blocks:
-        items += block.read()
-        if len(items) >= PIECE_ITEMS:
-            yield items
-            items = []
-    yield items
 
 
 def bounds(count: int, first: int, last: int) -> tuple[int, int]:
@@ -377,10 +354,10 @@ def without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[byt
     return remaining if left else remaining[::-1]
 
 
-def loading(dump: DumpReader) -> Steps[List]:
-    """Return the list that `List.dump` described."""
+def loading(dump: DumpReader, empty: List | None = None) -> Steps[List]:
+    """Return the list that `List.dump` described; `empty` has the form that it should get."""
     count = int.from_bytes(dump.read(4), "little")
-    list_ = List()
+    list_ = List() if empty is None else empty
     for items in dump.parts(count):
         if count >= SHARED_AT_ONCE:
             share_equal(items, 0)

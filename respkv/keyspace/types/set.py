@@ -1,7 +1,6 @@
 """The set type: distinct byte strings at dense positions."""
 
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
+from collections.abc import Iterator
 from struct import Struct
 from typing import ClassVar, Final
 
@@ -9,9 +8,9 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
-from respkv.keyspace.types.indexed_set import BULK, IndexedSet
-from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.keyspace.types.indexed_set import BULK, IndexedContainer, IndexedSet, Rows
+from respkv.keyspace.types.pieces import Column, Piece, column_pieces, dump_columns
+from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, SMALL_PEAK
 from respkv.steps import Steps
 
 SET_BYTES: Final = 320  # an empty one
@@ -20,7 +19,7 @@ INT64_END: Final = 1 << 63
 DUMP_HEADER: Final = Struct("<II?")
 
 
-class Set(Container):
+class Set(IndexedContainer):
     """Members in log order."""
 
     type_code: ClassVar[int] = 3
@@ -36,6 +35,17 @@ class Set(Container):
 
     def __len__(self) -> int:
         return len(self.members.items)
+
+    def rows(self, start: int, end: int) -> Rows:
+        return self.members.items[start:end], ()
+
+    def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
+        positions = self.members.positions
+        return [member for member in members if (member in positions) == is_present]
+
+    def all(self) -> list[bytes]:
+        """Return all members as a new list."""
+        return self.rows(0, len(self))[0]
 
     def contains(self, member: bytes) -> bool:
         """Return whether `member` is there."""
@@ -57,8 +67,12 @@ class Set(Container):
 
     def extend(self, members: list[bytes]) -> None:
         """Add members, all distinct and new."""
-        self.members.extend(members)
+        self.append_members(members)
         self._added(members)
+
+    def append_members(self, members: list[bytes]) -> None:
+        """Like `extend`, without counting their bytes or updating the high-water marks."""
+        self.members.extend(members)
 
     def add_all(self, members: list[bytes]) -> int:
         """Add members; return how many are new."""
@@ -74,7 +88,7 @@ class Set(Container):
 
     def _added(self, members: list[bytes]) -> None:
         self.payload_bytes += sum(map(len, members))
-        self.peak_entries = max(self.peak_entries, len(self.members.items))
+        self.peak_entries = max(self.peak_entries, len(self))
         if self.only_integers:
             self.only_integers = all_integers(members)
 
@@ -91,30 +105,16 @@ class Set(Container):
         self.payload_bytes -= len(member)
         return member
 
-    def of_positions(self, positions: list[int]) -> "Set":
-        """Return the members at these positions as a new set."""
+    def of_remaining(self, members: list[bytes]) -> "Set":
+        """Return a new set of some of the members, with the same high-water marks."""
         other = Set()
-        other.members.extend([self.members.items[position] for position in positions])
-        other.payload_bytes = sum(map(len, other.members.items))
-        other.peak_entries = self.peak_entries
-        other.only_integers = self.only_integers
+        other.peak_entries, other.only_integers = self.peak_entries, self.only_integers
+        other.extend(members)
         return other
-
-    def of_union(self, others: Iterable["Set"]) -> "Set":
-        """Return all members: first those of this set, then the new ones of each other set."""
-        union = self.copy()
-        union.peak_entries = len(union)
-        union.only_integers = self.only_integers or all_integers(self.members.items)
-        for other in others:
-            known = union.members.positions
-            union.extend([member for member in other.members.items if member not in known])
-        return union
 
     def in_order(self, limits: Limits) -> list[bytes]:
         """Return all members; sorted if Redis would keep them in an intset."""
-        if self.encoding(limits) == b"intset":
-            return sorted(self.members.items, key=int)
-        return self.members.items.copy()
+        return sorted(self.all(), key=int) if self.encoding(limits) == b"intset" else self.all()
 
     def is_small(self) -> bool:
         count = len(self.members.items)
@@ -123,6 +123,9 @@ class Set(Container):
             and self.peak_entries <= SMALL_PEAK
             and self.payload_bytes < SHORT_BYTES * count
         )
+
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return len(self.members.items) > elements_max or self.payload_bytes > ATTACHED_BYTES
 
     def encoding(self, limits: Limits) -> bytes:
         return set_encoding(self.peak_entries, self.only_integers, limits)
@@ -144,14 +147,7 @@ class Set(Container):
 
     def pieces(self) -> Iterator[Piece]:
         head, columns = self._dump_layout()
-        return FrozenColumns(head, columns).pieces()
-
-    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
-        head, columns = self._dump_layout()
-        return self.members.freeze(head, columns, thaw)
-
-    def is_frozen(self) -> bool:
-        return self.members.is_frozen()
+        return column_pieces(head, columns)
 
     def _dump_layout(self) -> tuple[bytes, list[Column]]:
         """The head has the high-water marks: recomputing them would read every member."""
@@ -193,12 +189,12 @@ def all_integers(members: list[bytes]) -> bool:
     return True
 
 
-def loading(dump: DumpReader) -> Steps[Set]:
-    """Return the set that `Set.dump` described."""
-    set_ = Set()
+def loading(dump: DumpReader, empty: Set | None = None) -> Steps[Set]:
+    """Return the set that `Set.dump` described; `empty` has the form that it should get."""
+    set_ = Set() if empty is None else empty
     count, set_.peak_entries, set_.only_integers = dump.unpack(DUMP_HEADER)
     for members in dump.parts(count):
-        set_.members.extend(members)
+        set_.append_members(members)
         set_.payload_bytes += sum(map(len, members))
         if size := dump.step():
             yield size

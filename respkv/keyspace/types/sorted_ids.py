@@ -91,7 +91,7 @@ class SortedIds:
 
     def all(self) -> list[int]:
         """Return all numbers in ascending order."""
-        return [number for block in self._blocks for number in block]
+        return self.not_below(0, len(self))
 
     def pop_last(self, count: int) -> list[int]:
         """Remove and return at most `count` of the largest numbers; empty if there are none."""

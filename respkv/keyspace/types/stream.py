@@ -4,21 +4,26 @@ An id is one number, ms << 64 | sequence. An id is looked up by bisection, first
 then within one, so access stays fast as the stream grows.
 """
 
-from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
 from itertools import chain
 from struct import Struct
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import FrozenParts, joined
-from respkv.keyspace.types.stream_groups import UNKNOWN, Group, GroupDump, hashed_id, loading_group
-from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
+from respkv.keyspace.types.stream_groups import (
+    UNKNOWN,
+    Group,
+    GroupDump,
+    NewGroup,
+    hashed_id,
+    loading_group,
+    new_group,
+)
+from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, Nodes, load_node
 from respkv.keyspace.types.stream_producers import Producers, loading_producers
-from respkv.keyspace.types.values import Container
+from respkv.keyspace.types.values import ATTACHED_BYTES, Container
 from respkv.steps import Steps, finish
 
 EXTENDED_CODE: Final = 7  # the type code of a dump with state that semantics before 5 lack
@@ -46,8 +51,7 @@ class Stream(Container):
 
     def __init__(self) -> None:
         super().__init__()
-        self.nodes: list[Node] = []
-        self.firsts: list[int] = []  # first id of each node
+        self.nodes: Nodes = Nodes()
         self.length: int = 0
         self.first_id: int = 0
         self.last_id: int = 0
@@ -56,18 +60,16 @@ class Stream(Container):
         self.horizon: int = 0
         self.groups: dict[bytes, Group] = {}
         self.producers: Producers | None = None  # None until idempotency is used
-        self._nodes_bytes: int = 0  # of all nodes but the last
-        self._frozen: FrozenParts[Node] | None = None
+        self._unchecked: int = 0  # writes and deliveries since `may_need_other_form` was true
 
     def __len__(self) -> int:
         return self.length
 
     def append(self, entry_id: int, items: list[bytes]) -> None:
         """Add an entry with an id above `last_id`."""
-        node: Node | None = self.nodes[-1] if self.nodes else None
+        node = self.nodes.last
         if node is None or not node.fits(items):
             node = self.start_node(entry_id, items[::2])
-        self._will_change(node)
         node.append(entry_id, items)
         self.length += 1
         self.last_id = entry_id
@@ -81,23 +83,26 @@ class Stream(Container):
         at = 0
         while at < len(entries):
             self.append(ms[at] << 64 | sequence[at], entries[at])  # starts a node, if necessary
-            node, start = self.nodes[-1], at + 1
+            node, start = self.last_node(), at + 1
             at = node.extend(ms, sequence, entries, start)
             self.count_appended(at - start)
 
     def start_node(self, first: int, fields: list[bytes]) -> Node:
         """Append and return an empty node; the caller must add the entry `first` to it."""
-        if self.nodes:
-            self.nodes[-1].seal()
-            self._nodes_bytes += self.nodes[-1].memory_bytes()
+        if self.nodes.last is not None:
+            self.nodes.last.seal()
         node = Node(first, fields)
         self.nodes.append(node)
-        self.firsts.append(first)
         return node
+
+    def last_node(self) -> Node:
+        """Return the node to which entries are appended; there must be one."""
+        assert self.nodes.last is not None
+        return self.nodes.last
 
     def count_appended(self, count: int) -> None:
         """Account for entries that were added to the last node directly."""
-        self.last_id = self.nodes[-1].last
+        self.last_id = self.last_node().last
         self.entries_added = min(self.entries_added + count, COUNTER_MAX)
         if not self.length:
             self.find_first()
@@ -106,7 +111,7 @@ class Stream(Container):
     def entry(self, entry_id: int) -> list[bytes] | None:
         """Return an entry's alternating fields and values, None if the entry does not exist."""
         found = self._find(entry_id)
-        return None if found is None else found[0].items_at(found[1])
+        return None if found is None else found[1].items_at(found[2])
 
     def has_entry(self, entry_id: int) -> bool:
         """Return whether an entry exists."""
@@ -128,9 +133,9 @@ class Stream(Container):
     def range(self, start: int, end: int, count: int) -> list[Entry]:
         """Return at most `count` entries with ids from `start` to `end`, in ascending order."""
         found: list[Entry] = []
-        at = max(bisect_right(self.firsts, start) - 1, 0)
-        while at < len(self.nodes):
-            node = self.nodes[at]
+        at = max(self.nodes.index_of(start), 0)
+        while at < self.nodes.count and len(found) < count:
+            node = self.nodes.at(at, 1)
             ms, sequence, deleted = node.ms, node.sequence, node.deleted
             for position in range(node.position(start), len(ms)):
                 if len(found) >= count:
@@ -146,9 +151,9 @@ class Stream(Container):
     def reverse_range(self, start: int, end: int, count: int) -> list[Entry]:
         """Return at most `count` entries with ids from `start` to `end`, in descending order."""
         found: list[Entry] = []
-        at = bisect_right(self.firsts, end) - 1
-        while at >= 0:
-            node = self.nodes[at]
+        at = self.nodes.index_of(end)
+        while at >= 0 and len(found) < count:
+            node = self.nodes.at(at, -1)
             above = node.position(end + 1) if node.last > end else len(node.ends)
             for position in range(above - 1, -1, -1):
                 entry_id = node.id_at(position)
@@ -159,10 +164,23 @@ class Stream(Container):
             at -= 1
         return found
 
+    def count_between(self, start: int, end: int, count_max: int) -> int:
+        """Return how many entries have ids from `start` to `end`, or `count_max` if that is less."""
+        first, last, count = max(self.nodes.index_of(start), 0), self.nodes.index_of(end), 0
+        for at in range(first, last + 1):
+            if first < at < last:
+                count += self.nodes.live_at(at)
+            else:
+                count += self.nodes.at(at).count_between(start, end)
+            if count >= count_max:
+                return count_max
+        return count
+
     def last_entry_id(self) -> int:
         """Return the id of the last entry that is there, 0 without one."""
-        for node in reversed(self.nodes):
-            if node.live:
+        for at in range(self.nodes.count - 1, -1, -1):
+            if self.nodes.live_at(at):
+                node = self.nodes.at(at)
                 position = len(node.ends) - 1
                 while not node.is_live(position):
                     position -= 1
@@ -174,10 +192,10 @@ class Stream(Container):
         found = self._find(entry_id)
         if found is None:
             return False
-        node, position = found
-        self.trim_entry(node, position)
-        if not node.live:
-            self.drop_node(bisect_right(self.firsts, entry_id) - 1)
+        at, _, position = found
+        self.trim_entry(at, position)
+        if not self.nodes.live_at(at):
+            self.nodes.remove(at, at + 1)
         if entry_id > self.max_deleted_id:
             self.max_deleted_id = entry_id
         if entry_id == self.first_id or not self.length:
@@ -191,74 +209,55 @@ class Stream(Container):
         `minid`. Whole nodes go first; if `approximate`, only whole nodes go. At most `limit`
         entries go, unless that is 0.
         """
-        removed, nodes = 0, 0
-        for node in self.nodes:
-            if maxlen >= 0 and self.length <= maxlen:
+        removed, at, nodes = 0, 0, self.nodes
+        while at < nodes.count and not 0 <= self.length <= maxlen:
+            live = nodes.live_at(at)
+            if limit and removed + live > limit:
                 break
-            if limit and removed + node.live > limit:
-                break
-            if not (self.length - node.live >= maxlen if maxlen >= 0 else node.last < minid):
+            if not (self.length - live >= maxlen if maxlen >= 0 else nodes.last_id_at(at) < minid):
                 if not approximate:
-                    removed += self._trim_node(node, maxlen, minid)
+                    removed += self._trim_node(at, maxlen, minid)
                 break
-            self.length -= node.live
-            removed += node.live
-            nodes += 1
-        if nodes:
-            last = len(self.nodes) - 1
-            self._nodes_bytes -= sum([n.memory_bytes() for n in self.nodes[: min(nodes, last)]])
-            del self.nodes[:nodes]
-            del self.firsts[:nodes]
-            if not self.nodes:
-                self._nodes_bytes = 0
+            self.length -= live
+            removed += live
+            at += 1
+        if at:
+            nodes.remove(0, at)
         if removed:
             self.find_first()
         return removed
 
-    def _trim_node(self, node: Node, maxlen: int, minid: int) -> int:
-        removed = 0
+    def _trim_node(self, at: int, maxlen: int, minid: int) -> int:
+        removed, node = 0, self.nodes.at(at, 1)
         for position in range(node.first_live(), len(node.ends)):
             if self.length <= maxlen if maxlen >= 0 else node.id_at(position) >= minid:
                 break
             if node.is_live(position):
-                self.trim_entry(node, position)
+                self.trim_entry(at, position)
                 removed += 1
         return removed
 
-    def trim_entry(self, node: Node, position: int) -> None:
-        """Remove one live entry as trimming does; the caller finishes with `find_first`."""
-        self._will_change(node)
-        node.delete(position)
+    def trim_entry(self, at: int, position: int) -> None:
+        """Remove one live entry of a node as trimming does; the caller finishes with `find_first`."""
+        self.nodes.delete_entry(at, position)
         self.length -= 1
 
-    def drop_node(self, at: int) -> None:
-        """Remove the node at this position, which has no live entries."""
-        del self.firsts[at]
-        node = self.nodes.pop(at)
-        if at < len(self.nodes):
-            self._nodes_bytes -= node.memory_bytes()
-        elif self.nodes:
-            self._nodes_bytes -= self.nodes[-1].memory_bytes()
-
-    def _will_change(self, node: Node) -> None:
-        if self._frozen is not None:
-            self._frozen.will_change(node)
-
-    def _find(self, entry_id: int) -> tuple[Node, int] | None:
-        at = bisect_right(self.firsts, entry_id) - 1
+    def _find(self, entry_id: int) -> tuple[int, Node, int] | None:
+        at = self.nodes.index_of(entry_id)
         if at < 0:
             return None
-        node = self.nodes[at]
+        node = self.nodes.at(at)
         position = node.position(entry_id)
         if position == len(node.ends) or node.id_at(position) != entry_id:
             return None
-        return (node, position) if node.is_live(position) else None
+        return (at, node, position) if node.is_live(position) else None
 
     def find_first(self) -> None:
         """Recompute `first_id`."""
         self.first_id = 0
-        for node in self.nodes:
-            if node.live:
+        for at in range(self.nodes.count):
+            if self.nodes.live_at(at):
+                node = self.nodes.at(at, 1)
                 self.first_id = node.id_at(node.first_live())
                 return
 
@@ -297,6 +296,7 @@ class Stream(Container):
 
     def advance(self, group: Group, entry_ids: list[int], strict: bool) -> None:
         """Advance the group over ascending entries that it is about to read."""
+        self._unchecked += len(entry_ids)
         for position, entry_id in enumerate(entry_ids):
             start = group.last_id if strict else entry_id
             has_gap = start < self.first_id or self.has_deleted_from(start, strict)
@@ -332,28 +332,29 @@ class Stream(Container):
         count = self.length + (0 if self.producers is None else self.producers.count)
         return count + sum([2 * len(group.deliveries) for group in self.groups.values()])
 
+    def may_need_other_form(self, elements_max: int) -> bool:
+        """Counting the pending entries takes a loop over the groups, so that is left to the caller."""
+        self._unchecked += 1
+        if self._unchecked <= elements_max >> 6:
+            return self.nodes.sealed_bytes > ATTACHED_BYTES and not self.is_paged()
+        self._unchecked = 0
+        return True
+
+    def subtables(self) -> list[Any]:
+        pending = [each for group in self.groups.values() for each in group.subtables()]
+        return self.nodes.subtables() + pending
+
     def encoding(self, limits: Limits) -> bytes:
         return b"stream"
 
     def memory_bytes(self) -> int:
-        nodes_bytes = STREAM_BYTES + self._nodes_bytes
-        nodes_bytes += self.nodes[-1].memory_bytes() if self.nodes else 0
+        size = STREAM_BYTES + self.nodes.memory_bytes()
         if self.producers is not None:
-            nodes_bytes += self.producers.memory_bytes
-        return nodes_bytes + sum([group.memory_bytes() for group in self.groups.values()])
+            size += self.producers.memory_bytes
+        return size + sum([group.memory_bytes() for group in self.groups.values()])
 
     def copy(self) -> "Stream":
-        other = Stream()
-        other.nodes = [node.copy() for node in self.nodes]
-        other.firsts = self.firsts.copy()
-        other.length, other.entries_added = self.length, self.entries_added
-        other.first_id, other.last_id = self.first_id, self.last_id
-        other.max_deleted_id = self.max_deleted_id
-        other.groups = {name: each.copy() for name, each in self.groups.items()}
-        if self.producers is not None:
-            other.producers = finish(loading_producers(DumpReader(self.producers.dump())))
-        other._nodes_bytes = self._nodes_bytes
-        return other
+        return finish(loading(DumpReader(b"", (), self.pieces())))
 
     def _has_extension(self) -> bool:
         groups = self.groups.values()
@@ -367,45 +368,31 @@ class Stream(Container):
 
     def pieces(self) -> Iterator[bytes]:
         groups = [GroupDump(group) for group in self.groups.values()]
-        producers = [] if self.producers is None else [self.producers.dump()]
-        return self._pieces(map(Node.dump, self.nodes), groups, producers)
+        return self.pieces_of(self.nodes.count, self.nodes.all(), groups)
 
-    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
-        self._frozen = FrozenParts(self.nodes, Node.copy)
-        thaw.callback(self._thaw)
-        groups = [group.freeze(thaw) for group in self.groups.values()]
-        producers: Iterable[bytes] = [] if self.producers is None else self.producers.freeze(thaw)
-        return self._pieces(joined(map(Node.dump, self._frozen.read())), groups, producers)
-
-    def _thaw(self) -> None:
-        self._frozen = None
-
-    def is_frozen(self) -> bool:
-        return any(group.is_frozen() for group in self.groups.values())
-
-    def _pieces(
-        self, nodes: Iterable[bytes], groups: list[GroupDump], producers: Iterable[bytes]
+    def pieces_of(
+        self, node_count: int, nodes: Iterable[Node], groups: list[GroupDump]
     ) -> Iterator[bytes]:
+        """Like `pieces`, with these in place of the nodes and the groups."""
         header = _HEADER.pack(
             self.first_id.to_bytes(16, "big"),
             self.last_id.to_bytes(16, "big"),
             self.max_deleted_id.to_bytes(16, "big"),
             self.entries_added,
-            len(self.nodes),
-            len(self.groups),
+            node_count,
+            len(groups),
         )
-        sections: list[Iterable[bytes]] = [[header], nodes]
+        sections: list[Iterable[bytes]] = [[header], map(Node.dump, nodes)]
         sections += [group.pieces() for group in groups]
         if self._has_extension():
             sections += [group.extension() for group in groups]
-            sections.append(producers)
-        sections += [group.freeing() for group in groups]
+            sections.append([] if self.producers is None else [self.producers.dump()])
         return chain.from_iterable(sections)
 
     def free_some(self, items: int) -> int:
-        if self.nodes:
-            nodes = max(items // NODE_ENTRIES_MAX, 1)
-            del self.nodes[-nodes:]
+        count = self.nodes.count
+        if count:
+            self.nodes.remove(max(count - items // NODE_ENTRIES_MAX - 1, 0), count)
             return items
         for name, group in self.groups.items():
             freed = group.free_some(items)
@@ -416,24 +403,23 @@ class Stream(Container):
         return 0 if self.producers is None else self.producers.free_some(items)
 
 
-def loading(dump: DumpReader) -> Steps[Stream]:
-    """Return the stream that `Stream.dump` described."""
-    stream = Stream()
+def loading(
+    dump: DumpReader, empty: Stream | None = None, new: NewGroup = new_group
+) -> Steps[Stream]:
+    """Return the stream that `Stream.dump` described; `empty` has the form that it should get."""
+    stream = Stream() if empty is None else empty
     first, last, deleted, stream.entries_added, nodes, groups = dump.unpack(_HEADER)
     stream.first_id = int.from_bytes(first, "big")
     stream.last_id = int.from_bytes(last, "big")
     stream.max_deleted_id = int.from_bytes(deleted, "big")
     for _ in range(nodes):
-        if stream.nodes:
-            stream._nodes_bytes += stream.nodes[-1].memory_bytes()
         node = load_node(dump)
         stream.nodes.append(node)
-        stream.firsts.append(node.first)
         stream.length += node.live
         if size := dump.step():
             yield size
     for _ in range(groups):
-        group = yield from loading_group(dump)
+        group = yield from loading_group(dump, new)
         stream.groups[group.name] = group
         if size := dump.step():
             yield size

@@ -1,9 +1,9 @@
 """Stream consumer groups: consumers and their pending entries lists (PEL)."""
 
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, MutableMapping
+from itertools import chain
 from struct import Struct, pack
-from typing import Final
+from typing import Any, Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items
@@ -16,9 +16,9 @@ DELIVERIES_MAX: Final = (1 << 63) - 1
 PENDING_BYTES: Final = 225  # measured: an object, a key, two numbers, slots in a dict and two lists
 AGE_KEY_BYTES: Final = 72
 CONSUMER_BYTES: Final = 600
-REBUILT_AT: Final = 1_000  # entries; removing this many one by one costs more than a pass over all
 PIECE_ENTRIES: Final = 1_024  # looking them up takes under a millisecond
-LOADED_AT_ONCE: Final = 4_096  # pending entries
+LOADED_AT_ONCE: Final = 1_024  # pending entries
+DELIVERY: Final = Struct("<qqq?")  # time, count, serial, and whether the entry is released
 
 _ID_MASK: Final = (1 << 128) - 1
 _HEADER: Final = Struct("<16sqIII")
@@ -39,18 +39,18 @@ class Consumer:
     `seen_ms` is its last attempt to read or claim, and `active_ms` the last that succeeded.
     """
 
-    def __init__(self, name: bytes, seen_ms: int, active_ms: int) -> None:
+    def __init__(self, name: bytes, seen_ms: int, pending: SortedIds) -> None:
         self.name = name
         self.seen_ms = seen_ms
-        self.active_ms = active_ms
-        self.pending: SortedIds = SortedIds()
+        self.active_ms = NEVER
+        self.pending = pending
 
 
 class Delivery:
     """A pending entry: its consumer, when it was delivered last, and how many times.
 
-    `serial`, and then the id, orders the deliveries of one millisecond. A change begins with
-    `Group.reassign`, which keeps the old state for a running checkpoint.
+    `serial`, and then the id, orders the deliveries of one millisecond. It may be a copy of what
+    the group stores, so only `Group.reassign` changes it.
     """
 
     def __init__(self, consumer: Consumer, time_ms: int, count: int, serial: int = 0) -> None:
@@ -59,10 +59,9 @@ class Delivery:
         self.count = count
         self.serial = serial
 
-    def count_one(self) -> None:
-        """Count another delivery."""
-        if self.count < DELIVERIES_MAX:
-            self.count += 1
+    def next_count(self) -> int:
+        """Return the count after another delivery."""
+        return min(self.count + 1, DELIVERIES_MAX)
 
 
 class Group:
@@ -73,19 +72,22 @@ class Group:
         self.last_id = last_id
         self.entries_read = entries_read
         self.consumers: dict[bytes, Consumer] = {}
-        self.deliveries: dict[bytes, Delivery] = {}  # by `hashed_id`
+        self.deliveries: MutableMapping[bytes, Delivery] = {}  # by `hashed_id`
         self.pending: SortedIds = SortedIds()
-        self.released = Consumer(b"", 0, NEVER)  # holds the entries without a consumer (XNACK)
+        self.released = Consumer(b"", 0, self.new_ids())  # has the entries without one (XNACK)
         self.serial = 0  # for new deliveries
         # An index of `_age_key`s for XREADGROUP CLAIM. It is built on first use, and node-local.
         self._by_age: SortedIds | None = None
-        self._frozen: FrozenGroup | None = None
+
+    def new_ids(self) -> SortedIds:
+        """Return an empty pending entries list for a consumer."""
+        return SortedIds()
 
     def consumer(self, name: bytes, now_ms: int) -> Consumer:
         """Return the consumer of that name, created if necessary, and note that it was seen now."""
         consumer = self.consumers.get(name)
         if consumer is None:
-            consumer = self.consumers[name] = Consumer(name, now_ms, NEVER)
+            consumer = self.consumers[name] = Consumer(name, now_ms, self.new_ids())
         consumer.seen_ms = now_ms
         return consumer
 
@@ -99,8 +101,6 @@ class Group:
 
     def deliver(self, entry_ids: list[int], consumer: Consumer, now_ms: int) -> None:
         """Record the delivery of ascending entries; an already pending one restarts at count 1."""
-        if self._frozen is not None:
-            self._frozen.will_change(entry_ids)
         added: list[int] = []
         serial = self.serial
         for entry_id in entry_ids:
@@ -110,8 +110,7 @@ class Group:
                 self.deliveries[key] = Delivery(consumer, now_ms, 1, serial)
                 added.append(entry_id)
             else:
-                self.reassign(entry_id, delivery, consumer, now_ms, in_sequence=False)
-                delivery.count = 1
+                self.reassign(entry_id, delivery, consumer, now_ms, 1, in_sequence=False)
         self.pending.add_some(added)
         consumer.pending.add_some(added)
         if self._by_age is not None:
@@ -119,8 +118,6 @@ class Group:
 
     def add(self, entry_id: int, delivery: Delivery) -> None:
         """Add a delivery of an entry that is not pending."""
-        if self._frozen is not None:
-            self._frozen.will_change([entry_id])
         self.deliveries[hashed_id(entry_id)] = delivery
         self.pending.add(entry_id)
         delivery.consumer.pending.add(entry_id)
@@ -128,30 +125,35 @@ class Group:
             self._by_age.add(self._age_key(entry_id, delivery))
 
     def reassign(
-        self, entry_id: int, delivery: Delivery, consumer: Consumer, time_ms: int, in_sequence: bool
+        self,
+        entry_id: int,
+        delivery: Delivery,
+        consumer: Consumer,
+        time_ms: int,
+        count: int,
+        in_sequence: bool,
     ) -> None:
-        """Give a pending entry to `consumer`, with a new delivery time.
+        """Give a pending entry to `consumer`, with a new delivery time and count.
 
         `in_sequence` orders it between the earlier and the later deliveries of the same time.
         """
-        if self._frozen is not None:
-            self._frozen.will_change([entry_id])
         if self._by_age is not None:
             self._by_age.discard(self._age_key(entry_id, delivery))
         if delivery.consumer is not consumer:
             delivery.consumer.pending.remove(entry_id)
             consumer.pending.add(entry_id)
             delivery.consumer = consumer
-        delivery.time_ms, delivery.serial = time_ms, self.serial
+        delivery.time_ms, delivery.count, delivery.serial = time_ms, count, self.serial
         if in_sequence:
             delivery.serial += 1
             self.serial += 2
+        self.deliveries[hashed_id(entry_id)] = delivery
         if self._by_age is not None:
             self._by_age.add(self._age_key(entry_id, delivery))
 
-    def release(self, entry_id: int, delivery: Delivery) -> None:
+    def release(self, entry_id: int, delivery: Delivery, count: int) -> None:
         """Take a pending entry from its consumer; it then counts as idle since time 0."""
-        self.reassign(entry_id, delivery, self.released, 0, in_sequence=True)
+        self.reassign(entry_id, delivery, self.released, 0, count, in_sequence=True)
 
     def released_in_order(self) -> list[int]:
         """Return the pending ids without a consumer, in the order of their release."""
@@ -159,8 +161,6 @@ class Group:
 
     def acknowledge(self, entry_id: int) -> bool:
         """Remove an entry from the PEL (XACK); return whether it was pending."""
-        if self._frozen is not None:
-            self._frozen.will_change([entry_id])
         delivery = self.deliveries.pop(hashed_id(entry_id), None)
         if delivery is None:
             return False
@@ -199,24 +199,13 @@ class Group:
 
     def remove_consumer(self, name: bytes) -> int:
         """Remove a consumer with its pending entries; return how many there were."""
-        consumer = self.consumers.pop(name, None)
-        if consumer is None:
-            return 0
-        pending = consumer.pending.all()
-        if self._frozen is not None:
-            self._frozen.will_change(pending)
-        for entry_id in () if self._by_age is None else pending:
-            self.unindex(entry_id)
-        for entry_id in pending:
-            del self.deliveries[hashed_id(entry_id)]
-        if len(pending) < REBUILT_AT:
-            for entry_id in pending:
-                self.pending.remove(entry_id)
-        else:
-            others = [each for each in self.pending.all() if hashed_id(each) in self.deliveries]
-            self.pending = SortedIds()
-            self.pending.extend(others)
-        return len(pending)
+        pending = self.consumers[name].pending
+        count = len(pending)
+        while entry_ids := pending.not_below(0, PIECE_ENTRIES):
+            for entry_id in entry_ids:
+                self.acknowledge(entry_id)
+        del self.consumers[name]
+        return count
 
     def memory_bytes(self) -> int:
         """Return the group's estimated memory."""
@@ -241,12 +230,12 @@ class Group:
             return len(dropped)
         return 0
 
-    def copy(self) -> "Group":
-        """Return an independent copy."""
+    def reloaded(self, new: "NewGroup") -> "Group":
+        """Return an independent copy, in the form that `new` gives it."""
         dump = GroupDump(self)
-        other = finish(loading_group(DumpReader(b"".join(dump.pieces()))))
-        if self.has_extension():
-            finish(other.loading_extension(DumpReader(b"".join(dump.extension()))))
+        reader = DumpReader(b"", (), chain(dump.pieces(), dump.extension()))
+        other = finish(loading_group(reader, new))
+        finish(other.loading_extension(reader))
         return other
 
     def has_extension(self) -> bool:
@@ -260,133 +249,90 @@ class Group:
         self.serial = next(numbers)
         for consumer in self.consumers.values():
             consumer.active_ms = next(numbers)
-        for count, delivery in enumerate(self.deliveries.values(), 1):  # in the order of their ids
-            delivery.serial = next(numbers)
+        for count, key in enumerate(self.deliveries, 1):  # in the order of the ids
+            if serial := next(numbers):
+                delivery = self.deliveries[key]
+                delivery.serial = serial
+                self.deliveries[key] = delivery
             if not count % LOADED_AT_ONCE:
                 yield dump.step()
 
-    def freeze(self, thaw: ExitStack) -> "GroupDump":
-        """Return the present dump, which can be read until `thaw` is closed."""
-        self._frozen = FrozenGroup(self)
-        thaw.callback(self._thaw)
-        return self._frozen
+    def subtables(self) -> list[Any]:
+        """See `Container.subtables`."""
+        return []
 
-    def _thaw(self) -> None:
-        self._frozen = None
+    def records(self) -> Iterator[list[bytes]]:
+        """Yield the `delivery_record` of each pending entry, in order and some at a time."""
+        start = 0
+        while ids := self.pending.not_below(start, PIECE_ENTRIES):
+            keys = map(hashed_id, ids)
+            yield [delivery_record(key, self.deliveries[key], self.released) for key in keys]
+            start = ids[-1] + 1
 
-    def is_frozen(self) -> bool:
-        """Return whether a checkpoint reads the pending entries."""
-        return self._frozen is not None
+
+# Takes the name, the last id, the entries read, and the number of pending entries that will be added.
+NewGroup = Callable[[bytes, int, int, int], Group]
 
 
-Page = tuple[list[bytes], list[Delivery]]  # adjacent pending entries, with their `hashed_id`s
+def new_group(name: bytes, last_id: int, entries_read: int, pending: int) -> Group:
+    """Return an empty group that keeps its pending entries in memory."""
+    return Group(name, last_id, entries_read)
+
+
+def delivery_record(key: bytes, delivery: Delivery, released: Consumer) -> bytes:
+    """Return the `hashed_id` of a pending entry, its `DELIVERY` fields, and its consumer's name."""
+    owner = delivery.consumer
+    fields = DELIVERY.pack(delivery.time_ms, delivery.count, delivery.serial, owner is released)
+    return key + fields + owner.name
 
 
 class GroupDump:
-    """Serializes a group that does not change meanwhile."""
+    """Serializes a group that does not change meanwhile, with or without its pending entries."""
 
-    def __init__(self, group: Group) -> None:
+    def __init__(self, group: Group, with_pending: bool = True) -> None:
         consumers = list(group.consumers.values())
         names = pack_items([group.name, *group.consumers])
-        counts = len(consumers), len(group.pending), len(names)
+        counts = len(consumers), len(group.pending) if with_pending else 0, len(names)
         header = _HEADER.pack(group.last_id.to_bytes(16, "big"), group.entries_read, *counts)
         self._head = header + names + _numbers("q", [each.seen_ms for each in consumers])
         self._extension = _numbers("q", [group.serial, *[each.active_ms for each in consumers]])
-        self._owners = {owner: number for number, owner in enumerate([*consumers, group.released])}
-        self._group = group
-        self._all: list[Page] = []
+        owners = [*[b"\0" + name for name in group.consumers], b"\1"]
+        self._owners = {owner: number for number, owner in enumerate(owners)}
+        self._records: Callable[[], Iterable[list[bytes]]] = group.records
+        if not (with_pending and group.subtables()):  # each column takes a pass over them
+            self._records = (list(group.records()) if with_pending else []).__iter__
 
     def pieces(self) -> Iterator[bytes]:
         """Yield the content in the form `loading_group` reads."""
         yield self._head
-        for keys, _ in self._pages():
-            yield b"".join(keys)
-        for _, deliveries in self._pages():
-            yield _numbers("I", [self._owners[each.consumer] for each in deliveries])
-        for _, deliveries in self._pages():
-            yield _numbers("q", [each.time_ms for each in deliveries])
-        for _, deliveries in self._pages():
-            yield _numbers("q", [each.count for each in deliveries])
+        yield from self._column(0, 16)
+        for records in self._records():
+            yield _numbers("I", [self._owners[each[40:]] for each in records])
+        yield from self._column(16, 24)
+        yield from self._column(24, 32)
 
     def extension(self) -> Iterator[bytes]:
         """Yield what `pieces` leaves out: active times and serials."""
         yield self._extension
-        for _, deliveries in self._pages():
-            yield _numbers("q", [each.serial for each in deliveries])
+        yield from self._column(32, 40)
 
-    def freeing(self) -> Iterable[bytes]:
-        """Release what was kept for the dump, with an empty piece for each step."""
-        return ()
-
-    def _pages(self) -> Iterable[Page]:
-        if len(self._group.deliveries) > PIECE_ENTRIES:
-            return self._walk()
-        if not self._all:
-            self._all += self._walk()
-        return self._all
-
-    def _walk(self) -> Iterator[Page]:
-        start = 0
-        while ids := self._group.pending.not_below(start, PIECE_ENTRIES):
-            keys = list(map(hashed_id, ids))
-            yield keys, [self._group.deliveries[key] for key in keys]
-            start = ids[-1] + 1
-
-
-class FrozenGroup(GroupDump):
-    """Serializes a group as it was, from its unchanged entries and copies of the others."""
-
-    def __init__(self, group: Group) -> None:
-        super().__init__(group)
-        self._last_id = group.pending.last() if group.deliveries else -1
-        self._changed = SortedIds()
-        self._before: dict[bytes, Delivery | None] = {}  # None: it was not pending
-
-    def will_change(self, entry_ids: list[int]) -> None:
-        """Keep the state of entries that are about to be delivered, changed or removed."""
-        for entry_id in entry_ids:
-            if entry_id <= self._last_id and (key := hashed_id(entry_id)) not in self._before:
-                old = self._group.deliveries.get(key)
-                self._before[key] = old and Delivery(
-                    old.consumer, old.time_ms, old.count, old.serial
-                )
-                self._changed.add(entry_id)
-
-    def freeing(self) -> Iterable[bytes]:
-        self._last_id = -1
-        while entry_ids := self._changed.pop_last(PIECE_ENTRIES):
-            for _ in entry_ids:
-                self._before.popitem()
-            yield b""
-
-    def _pages(self) -> Iterable[Page]:
-        live, before, start = self._group.deliveries, self._before, 0
-        while start <= self._last_id:
-            ids = self._group.pending.not_below(start, PIECE_ENTRIES)
-            changed = self._changed.not_below(start, PIECE_ENTRIES)
-            ids = sorted(ids + changed)[:PIECE_ENTRIES]
-            start = ids[-1] + 1
-            keys = [each.to_bytes(16, "big") for each in ids if each <= self._last_id]
-            if changed and changed[0] < start:
-                keys = [key for key in dict.fromkeys(keys) if before.get(key, True)]
-                yield keys, [before.get(key) or live[key] for key in keys]
-            else:
-                yield keys, [live[key] for key in keys]
+    def _column(self, start: int, end: int) -> Iterator[bytes]:
+        for records in self._records():
+            yield b"".join([each[start:end] for each in records])
 
 
 def _numbers(code: str, numbers: list[int]) -> bytes:
     return pack(f"<{len(numbers)}{code}", *numbers)
 
 
-def loading_group(dump: DumpReader) -> Steps[Group]:
+def loading_group(dump: DumpReader, new: NewGroup) -> Steps[Group]:
     """Return the group that `GroupDump.pieces` wrote."""
     last_id, entries_read, consumers, count, _ = dump.unpack(_HEADER)
     names = dump.strings(1 + consumers)
-    group = Group(names[0], int.from_bytes(last_id, "big"), entries_read)
-    seen = dump.numbers("q", consumers)
-    members = [Consumer(name, ms, ms) for name, ms in zip(names[1:], seen, strict=True)]
-    group.consumers = {consumer.name: consumer for consumer in members}
-    members.append(group.released)
+    group = new(names[0], int.from_bytes(last_id, "big"), entries_read, count)
+    for name, ms in zip(names[1:], dump.numbers("q", consumers), strict=True):
+        group.consumer(name, ms).active_ms = ms
+    members = [*group.consumers.values(), group.released]
     ids, owners = dump.read(16 * count), dump.numbers("I", count)
     times, counts = dump.numbers("q", count), dump.numbers("q", count)
     for number in range(count):

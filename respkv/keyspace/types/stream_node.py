@@ -8,13 +8,15 @@ replicas must agree.
 
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
 from struct import Struct
-from typing import Final
+from typing import Any, Final
 
 from respkv.buffers import concatenate
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
-from respkv.keyspace.strings.packed import pack_items
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, pack_items
+from respkv.keyspace.types.values import Container
 
 NODE_ENTRIES_MAX: Final = 100
 NODE_BYTES_MAX: Final = 4_096
@@ -29,14 +31,15 @@ _LENGTHS: Final = [bytes([length]) for length in range(LONG_ITEM)]
 _HEADER: Final = Struct("<16s16sIIIQ")
 
 
-class Node:
+class Node(Container):
     """Entries in ascending order; deleted ones keep their place until all are deleted.
 
     Entries with the same fields as the first one store only their values. `last` is the last id
-    that was appended, even if deleted.
+    that was appended, even if deleted. It is a `Container` so that a cache can hold it as a page.
     """
 
     def __init__(self, first: int, fields: list[bytes]) -> None:
+        super().__init__()
         self.first = first
         self.last = first
         self._first_ms: int = first >> 64
@@ -167,6 +170,12 @@ class Node:
             return low
         return bisect_left(self.sequence, entry_id & SEQUENCE_MASK, low, high)
 
+    def count_between(self, start: int, end: int) -> int:
+        """Return how many live entries have ids from `start` to `end`."""
+        first = self.position(start) if self.first < start else 0
+        past = max(self.position(end + 1) if self.last > end else len(self.ends), first)
+        return past - first - (self.deleted & (1 << past) - (1 << first)).bit_count()
+
     def id_at(self, position: int) -> int:
         """Return the id at a position."""
         return (self.ms[position] << 64) | self.sequence[position]
@@ -207,7 +216,7 @@ class Node:
         """Return the node's estimated memory."""
         return NODE_BYTES + len(self.data) + ENTRY_BYTES * len(self.ends)
 
-    def dump(self) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         """Return the content in the form `load_node` reads."""
         header = _HEADER.pack(
             self.first.to_bytes(16, "big"),
@@ -219,6 +228,73 @@ class Node:
         )
         arrays = (self.ms.tobytes(), self.sequence.tobytes(), self.ends.tobytes())
         return b"".join((header, pack_items(self.fields), *arrays, self.data))
+
+
+class Nodes:
+    """The nodes of a stream by index. Entries are appended to `last`, and deleted by `delete_entry`."""
+
+    def __init__(self) -> None:
+        self.count: int = 0
+        self.last: Node | None = None
+        self.sealed_bytes: int = 0  # the memory of all nodes but the last
+        self._nodes: list[Node] = []
+        self._firsts: list[int] = []
+
+    def at(self, index: int, ahead: int = 0) -> Node:
+        """Return a node. `ahead` is 1 or -1 if the caller will go on in that direction."""
+        return self._nodes[index]
+
+    def index_of(self, entry_id: int) -> int:
+        """Return the index of the last node that begins at or below an id; -1 if there is none."""
+        return bisect_right(self._firsts, entry_id) - 1
+
+    def live_at(self, index: int) -> int:
+        """Return a node's `live`. This and the next two methods read no page with entries."""
+        return self._nodes[index].live
+
+    def last_id_at(self, index: int) -> int:
+        """Return a node's `last`."""
+        return self._nodes[index].last
+
+    def firsts(self) -> list[int]:
+        """Return the first id of each node."""
+        return self._firsts
+
+    def append(self, node: Node) -> None:
+        """Add a last node."""
+        if self.last is not None:
+            self.sealed_bytes += self.last.memory_bytes()
+        self._nodes.append(node)
+        self._firsts.append(node.first)
+        self.count, self.last = self.count + 1, node
+
+    def delete_entry(self, index: int, position: int) -> None:
+        """Mark a live entry as deleted. An earlier result of `at` need not show that."""
+        self._nodes[index].delete(position)
+
+    def remove(self, start: int, stop: int) -> None:
+        """Remove the nodes start <= index < stop."""
+        self.sealed_bytes = self.memory_bytes() - sum(
+            [node.memory_bytes() for node in self._nodes[start:stop]]
+        )
+        del self._nodes[start:stop]
+        del self._firsts[start:stop]
+        self.count, self.last = len(self._nodes), self._nodes[-1] if self._nodes else None
+        if self.last is not None:
+            self.sealed_bytes -= self.last.memory_bytes()
+
+    def memory_bytes(self) -> int:
+        """Return the estimated memory of all nodes."""
+        return self.sealed_bytes + (0 if self.last is None else self.last.memory_bytes())
+
+    def all(self) -> Iterator[Node]:
+        """Yield the nodes in order."""
+        for index in range(self.count):
+            yield self.at(index, 1)
+
+    def subtables(self) -> list[Any]:
+        """See `Container.subtables`."""
+        return []
 
 
 def load_node(dump: DumpReader) -> Node:

@@ -5,14 +5,10 @@ them, so all replicas hold the same records without a sweep.
 """
 
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
-from itertools import chain
 from struct import Struct
 from typing import Final, NamedTuple
 
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.types.frozen import FrozenParts, joined
 from respkv.steps import Steps
 
 DURATION_DEFAULT_S: Final = 100
@@ -56,7 +52,6 @@ class Producers:
         self.memory_bytes = 0
         # Producers by their latest record, and each one's records; oldest first.
         self._records: OrderedDict[bytes, OrderedDict[bytes, Record]] = OrderedDict()
-        self._frozen: FrozenParts[OrderedDict[bytes, Record]] | None = None
 
     def emptied(self) -> "Producers":
         """Return a copy of the settings and counters, without records."""
@@ -99,7 +94,6 @@ class Producers:
             own = self._records[record.producer] = OrderedDict()
             self.memory_bytes += PRODUCER_BYTES
         self._records.move_to_end(record.producer)
-        self._will_change(own)
         if own.pop(record.message, None) is None:
             self.count += 1
             self.memory_bytes += _bytes_of(record)
@@ -113,7 +107,6 @@ class Producers:
 
     def _remove(self, record: Record) -> None:
         own = self._records[record.producer]
-        self._will_change(own)
         del own[record.message]
         self.count -= 1
         self.memory_bytes -= _bytes_of(record)
@@ -130,24 +123,8 @@ class Producers:
 
     def dump(self) -> bytes:
         """Return the content in the form that `loading_producers` reads."""
-        return b"".join(self._fragments(self._records.values()))
-
-    def freeze(self, thaw: ExitStack) -> Iterator[bytes]:
-        """Like `Container.freeze`."""
-        self._frozen = FrozenParts(list(self._records.values()), OrderedDict.copy)
-        thaw.callback(self._thaw)
-        return joined(self._fragments(self._frozen.read()))
-
-    def _thaw(self) -> None:
-        self._frozen = None
-
-    def _will_change(self, own: OrderedDict[bytes, Record]) -> None:
-        if self._frozen is not None:
-            self._frozen.will_change(own)
-
-    def _fragments(self, producers: Iterable[OrderedDict[bytes, Record]]) -> Iterator[bytes]:
         header = _HEADER.pack(self.duration_s, self.maxsize, self.added, self.duplicates)
-        return chain([header], (_dump(each) for own in producers for each in list(own.values())))
+        return b"".join([header, *map(_dump, self.records())])
 
 
 def _dump(record: Record) -> bytes:

@@ -6,17 +6,17 @@ does not import. `keyspace/type_table` declares each type to the rest of the cod
 """
 
 from collections.abc import Iterator
-from contextlib import ExitStack
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import Piece
+from respkv.keyspace.types.pieces import PIECE_BYTES, PIECE_ITEMS, Piece
 
 # The bounds of a container that has a packed form (`keyspace/packed`).
 SMALL_ELEMENTS: Final = 32
 SMALL_PEAK: Final = 255  # the most elements that it has ever had
+ATTACHED_BYTES: Final = 4 << 20  # serializing more would pause the server for several milliseconds
 
 
 class Container:
@@ -48,7 +48,7 @@ class Container:
         return False
 
     def unpacked(self) -> "Container":
-        """Return this value, or an independent unpacked form of it if it is packed."""
+        """Return this value, or an independent copy if its elements are not in its attributes."""
         return self
 
     def encoding(self, limits: Limits) -> bytes:
@@ -71,7 +71,7 @@ class Container:
         return self.memory_bytes()
 
     def copy(self) -> "Container":
-        """Return an independent copy (COPY)."""
+        """Return an independent copy of a value that is not paged; see `copy_value`."""
         raise NotImplementedError
 
     def dump_code(self) -> int:
@@ -90,21 +90,41 @@ class Container:
         """Return the dump in pieces; nothing may change the value meanwhile."""
         return iter([self.dump()])
 
-    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
-        """Return the present dump in pieces, which can be read until `thaw` is closed.
-
-        The value may change meanwhile, but is not frozen again. A type whose dump can take many
-        milliseconds overrides this with a view from `frozen.py`.
-        """
-        return iter([self.dump()])
-
-    def is_frozen(self) -> bool:
-        """Return whether `free_some` must wait, because it would spoil the pieces of `freeze`."""
-        return False
-
     def free_some(self, items: int) -> int:
         """Drop at most `items` elements and return how many were dropped; 0 when none is left."""
         raise NotImplementedError
+
+    def part_items(self) -> int:
+        """Return how many elements a loop over all of them should take at a time."""
+        return min(PIECE_BYTES * len(self) // self.memory_bytes() + 1, PIECE_ITEMS)
+
+    # --- the paged form (`keyspace/paged`); `Any` stands for its `Subtable` ---------------------
+
+    def may_need_other_form(self, elements_max: int) -> bool:
+        """Return quickly whether it may have grown enough for pages, or become too small for them."""
+        return False
+
+    def is_paged(self) -> bool:
+        """Return whether the elements are records of their own, behind the cache."""
+        return False
+
+    def subtables(self) -> list[Any]:
+        """Return the tables with those records."""
+        return []
+
+    def head(self) -> bytes:
+        """Serialize what a paged value keeps outside its subtables."""
+        raise NotImplementedError
+
+    def with_subtables(self, subtables: list[Any]) -> "Container":
+        """Return an equal paged value that uses these copies of its subtables."""
+        raise NotImplementedError
+
+    def view(self) -> "Container":
+        """Return the present content, for a reader that takes several steps. No key may hold it."""
+        if not self.is_paged():
+            return self.copy()
+        return self.with_subtables([each.view() for each in self.subtables()])
 
 
 class Unloaded(Container):
@@ -146,4 +166,11 @@ def copy_value(value: Value) -> Value:
     """Return a value that shares nothing mutable with `value`."""
     if isinstance(value, bytes):
         return value
+    if isinstance(value, Container) and value.is_paged():
+        return value.with_subtables([each.copy(each.registry) for each in value.subtables()])
     return value.copy()
+
+
+def shrunk_elements(elements_max: int) -> int:
+    """Return the size at which a paged collection becomes an object again."""
+    return min(elements_max >> 2, 128)

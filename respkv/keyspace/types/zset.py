@@ -2,7 +2,6 @@
 
 from array import array
 from collections.abc import Iterator
-from contextlib import ExitStack
 from struct import pack
 from typing import ClassVar, Final
 
@@ -10,9 +9,9 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.frozen import Column, FrozenColumns, Piece, dump_columns
-from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
-from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Container
+from respkv.keyspace.types.indexed_set import IndexedContainer, IndexedSet, Rows, close_gap
+from respkv.keyspace.types.pieces import Column, Piece, column_pieces, dump_columns
+from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, SMALL_PEAK
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 from respkv.steps import Steps
 
@@ -21,7 +20,7 @@ ZSET_BYTES: Final = 1_180  # an empty one
 SCANNED_SHARE: Final = 8  # looking a member up costs about as much as comparing this many
 
 
-class ZSet(Container):
+class ZSet(IndexedContainer):
     """Members in log order; `scores[i]` is that of `members.items[i]`, `order` has them by score.
 
     A score of -0 is stored as 0. Redis' compact encoding does so as well, while its other one keeps
@@ -44,6 +43,13 @@ class ZSet(Container):
     def __len__(self) -> int:
         return len(self.members.items)
 
+    def rows(self, start: int, end: int) -> Rows:
+        return self.members.items[start:end], self.scores[start:end]
+
+    def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
+        positions = self.members.positions
+        return [member for member in members if (member in positions) == is_present]
+
     def score(self, member: bytes) -> float | None:
         """Return the score of `member`, None when it is not there."""
         position = self.members.positions.get(member, -1)
@@ -55,7 +61,6 @@ class ZSet(Container):
         position = self.members.positions.get(member, -1)
         if position >= 0:
             self.order.remove(self.scores[position], member)
-            self.members.will_change(position)
             self.scores[position] = score
         else:
             self.members.add(member)
@@ -156,6 +161,9 @@ class ZSet(Container):
             and self.peak_member_bytes < SHORT_BYTES
         )
 
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return len(self.members.items) > elements_max or self.payload_bytes > ATTACHED_BYTES
+
     def encoding(self, limits: Limits) -> bytes:
         return zset_encoding(self.peak_entries, self.peak_member_bytes, limits)
 
@@ -185,14 +193,7 @@ class ZSet(Container):
 
     def pieces(self) -> Iterator[Piece]:
         head, columns = self._dump_layout()
-        return FrozenColumns(head, columns).pieces()
-
-    def freeze(self, thaw: ExitStack) -> Iterator[Piece]:
-        head, columns = self._dump_layout()
-        return self.members.freeze(head, columns, thaw)
-
-    def is_frozen(self) -> bool:
-        return self.members.is_frozen()
+        return column_pieces(head, columns)
 
     def _dump_layout(self) -> tuple[bytes, list[Column]]:
         return pack("<I", len(self.members.items)), [self.scores, self.members.items]
@@ -242,5 +243,5 @@ def loading(dump: DumpReader) -> Steps[ZSet]:
         if size := dump.step():
             yield size
     del scores[:]
-    yield from zset.order.filling(zset.scores, zset.members.items)
+    zset.order.update(zset.scores.tolist(), zset.members.items)
     return zset

@@ -12,15 +12,12 @@ from itertools import accumulate, islice
 from operator import eq
 from typing import Final
 
-from respkv.steps import Steps
-
 Entry = tuple[float, bytes]
 
 ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this many times larger
 BLOCK_MAX: Final = 1_000  # entries; inserting moves half of it on average: 8 KiB
 GROUP_SHIFT: Final = 5  # 32 blocks are a group
 SORTED_AS_PAIRS: Final = 32  # entries; for more, sorting the columns pays for its setup
-SORTED_AT_ONCE: Final = 16_384  # entries; that takes about 10 ms
 REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
 
 
@@ -74,26 +71,6 @@ class ScoreIndex:
         else:
             known = self.scores(0, self._count).tolist()
             self._fill(known + scores, self.members(0, self._count) + members)
-
-    def filling(self, scores: "array[float]", members: list[bytes]) -> Steps[None]:
-        """Add entries to an empty index. Many are sorted in parts, which are then merged."""
-        if len(members) <= SORTED_AT_ONCE:
-            self._fill(scores.tolist(), members)
-            return
-        parts: list[ScoreIndex] = []
-        for start in range(0, len(members), SORTED_AT_ONCE):
-            end = start + SORTED_AT_ONCE
-            parts.append(ScoreIndex())
-            parts[-1]._fill(scores[start:end].tolist(), members[start:end])
-            yield 0
-        while parts:
-            lowest = _pop_lowest(parts, max(SORTED_AT_ONCE // len(parts), BLOCK_MAX // 2))
-            self._count += lowest._count
-            self._scores += lowest._scores
-            self._members += lowest._members
-            parts = [part for part in parts if len(part)]
-            yield 0
-        self._rebuild_firsts()
 
     def copy(self) -> "ScoreIndex":
         """Return an independent copy."""
@@ -324,21 +301,6 @@ class ScoreIndex:
         ends = list(accumulate(map(len, self._members[first : first + (1 << GROUP_SHIFT)])))
         at = bisect_right(ends, rank)
         return first + at, rank - (ends[at - 1] if at else 0)
-
-
-def _pop_lowest(parts: list[ScoreIndex], share: int) -> ScoreIndex:
-    """Remove and return the lowest entries of all parts, at most `share` of each."""
-    ends = [min(share, len(part)) for part in parts]
-    score, member = min([parts[at].slice(end - 1, end)[0] for at, end in enumerate(ends)])
-    scores: list[float] = []
-    members: list[bytes] = []
-    for part in parts:
-        if count := part.rank_of_member(score, member, True):
-            scores += part.scores(0, count)
-            members += part.remove_slice(0, count)
-    lowest = ScoreIndex()
-    lowest.update(scores, members)
-    return lowest
 
 
 def _sort_ties(scores: "array[float]", members: list[bytes]) -> None:

@@ -121,7 +121,7 @@ class BackupService:
             or name not in self.state.holds
         ):
             raise CommandError(b"TRYAGAIN this node lacks the partition's state, or the hold")
-        if any([database.has_lost_keys() for database in replica.keyspace.databases]):
+        if replica.keyspace.has_lost_values():
             raise CommandError(_HAS_LOST_KEYS)
         state, clock = saved.base, (0, 0)
         if replica.is_child and state.index <= INHERITED_INDEX:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.commands.arguments import int64_or_none, parse_int64, parse_range
 from respkv.commands.common.glob import matcher
 from respkv.commands.common.lost_values import lost_error
 from respkv.commands.generic.objects import encoding_of
@@ -28,6 +28,8 @@ from respkv.commands.table import (
 )
 from respkv.config import parsers
 from respkv.errors import CommandError, DataDamaged, InvariantViolation, NotAnInteger
+from respkv.keyspace.cache.cache import PAGE_BYTES
+from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_digest
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
@@ -342,6 +344,13 @@ def _packed_threshold(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
+def _page_limits(session: Connection, argv: Argv) -> Reply:
+    budget = session.node.runtime.storage.budget
+    limits = parse_range(argv[2], 0, ATTACHED_ELEMENTS), parse_range(argv[3], 1, PAGE_BYTES)
+    budget.paged_elements, budget.page_bytes = limits
+    return OK
+
+
 def _stringmatch_len(session: Connection, argv: Argv) -> Reply:
     return int(bool(matcher(argv[2])(argv[3])))
 
@@ -402,6 +411,7 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Handler]]] = {
     b"LOADAOF": (0, 0, _reload),
     b"LOG": (1, 1, _log),
     b"OBJECT": (1, 2, _object),
+    b"PAGE-LIMITS": (2, 2, _page_limits),
     b"PAUSE-CRON": (1, 1, _ignored),
     b"PROTOCOL": (1, 1, _protocol),
     b"QUICKLIST": (1, 2, _quicklist),

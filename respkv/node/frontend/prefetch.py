@@ -25,7 +25,7 @@ class _ClusterProbe(CommandProbe):
     def add_key(self, db: int, key: bytes, needs_value: bool) -> None:
         replica = self._router.replica_of(slot_of(key))
         if replica is not None and (replica.leads or (self._reads_followers and replica.follows)):
-            replica.keyspace.databases[0].probe_key(key, self, needs_value)
+            self.add_key_of(replica.keyspace.databases[0], key, needs_value)
 
 
 def probe_requests(router: Replica | ClusterRouter, client: Session, runs: list[Run]) -> Probe:

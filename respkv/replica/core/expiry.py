@@ -45,11 +45,11 @@ class Expirer:
         due: list[tuple[int, int]] = []  # databases and positions
         for db, database in enumerate(keyspace.databases):
             if database.size() and database.may_have_expired(now_ms):
-                has_fields |= database.expiring_hashes().earliest_ms() < now_ms
+                has_fields |= database.expiring_hashes().earliest_ms < now_ms
                 if not has_past_window:
                     positions = database.deadlines.just_expired(now_ms, SWEEP_KEYS - len(due))
                     due += [(db, position) for position in positions]
-        if self._wait.needs_probe() and (has_past_window or due):
+        if self._wait.needs_probe() and (has_past_window or has_fields or due):
             probe = CommandProbe(keyspace.databases, 0)
             probe.add_sweep(SWEEP_KEYS, now_ms)
             for db, position in due:

@@ -16,7 +16,7 @@ from respkv.replica.snapshots.hooks import CheckpointHooks
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.log_retention import LogRetention
 from respkv.replica.snapshots.saved_states import SavedStates
-from respkv.semantics import CHECKPOINT_SEMANTICS
+from respkv.semantics import CHECKPOINT_SEMANTICS, PAGES_SEMANTICS
 from respkv.steps import PAUSED, Work
 from respkv.storage.damage import is_shortage
 
@@ -182,14 +182,14 @@ class Checkpointer:
         self._served_reasons = reasons
         is_cheap = self.keeps_snapshots or self._digests.are_cheap
         takes_digest = follows or is_cheap or (Reason.DIGEST in reasons and replica.leads)
-        if any([database.has_lost_keys() for database in keyspace.databases]):
+        if keyspace.has_lost_values():
             takes_digest = False  # it would fail
         if Reason.REWRITE in reasons:
             rewrite_files(keyspace)
         elif Reason.MIRROR in reasons:
             store.use_files({}, store.attachments)
         self.dirty_bytes = dirty_bytes(keyspace)
-        self._checkpoint = KeyspaceCheckpoint(keyspace)
+        self._checkpoint = KeyspaceCheckpoint(keyspace, replica.raft.semantics < PAGES_SEMANTICS)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, takes_digest and is_cheap),
             lambda: not (store.is_closed or replica.state.is_lost or self._saved.is_closed),

@@ -3,7 +3,7 @@
 import logging
 from typing import Final
 
-from respkv.keyspace.snapshots.unsaved import rewrite_record
+from respkv.keyspace.snapshots.unsaved import lost_values, rewrite_record
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import read_snapshot
 from respkv.replica.replica import Replica
@@ -38,7 +38,7 @@ class Scrubber:
         self.job = Job(replica.runtime)
         self.damage: LogDamaged | None = None  # of a record that nothing can replace now
         self.losses: list[Loss] = []  # the values that a standalone server goes on without
-        self._loss_changes = 0
+        self._loss_counts = 0, 0  # of the lost records, and of their changes
         self._replica = replica
         self._saved = saved
         self._checkpointer = checkpointer
@@ -72,17 +72,12 @@ class Scrubber:
 
     def _follow_losses(self) -> None:
         """A checkpoint makes each change final, and lets an export avoid a deleted record."""
-        tables = self._replica.keyspace.tables()
-        count, changes = (
-            sum([len(table.lost) for table in tables]),
-            self._storage.volume.loss_changes,
-        )
-        if (count, changes) != (len(self.losses), self._loss_changes):
-            self._storage.damage_found += max(count - len(self.losses), 0)
-            self._loss_changes = changes
-            self.losses = [
-                (db, *loss) for db, table in enumerate(tables) for loss in table.lost.values()
-            ]
+        keyspace = self._replica.keyspace
+        count = sum([len(table.lost) for table in keyspace.tables()])
+        if (count, self._storage.volume.loss_changes) != self._loss_counts:
+            self._loss_counts = count, self._storage.volume.loss_changes
+            known, self.losses = len(self.losses), lost_values(keyspace)
+            self._storage.damage_found += max(len(self.losses) - known, 0)
             self._checkpointer.request(Reason.SPACE)
 
     def _heal_masked(self) -> None:

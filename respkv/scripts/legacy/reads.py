@@ -30,7 +30,7 @@ def _hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if hash_ is None:
         return [b"0", []]
     _parse(keyspace, argv, options, hash_)
-    return options.reply_with_values(hash_.fields, hash_.values, bytes)
+    return options.reply_with_values(hash_, bytes)
 
 
 def _sscan(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -38,7 +38,7 @@ def _sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if set_ is None:
         return [b"0", []]
     _parse(keyspace, argv, options, set_)
-    return options.reply(set_.members)
+    return options.reply(set_)
 
 
 def _zscan(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -46,7 +46,7 @@ def _zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if zset is None:
         return [b"0", []]
     render = listpack_score if _parse(keyspace, argv, options, zset) else format_double
-    return options.reply_with_values(zset.members, zset.scores, render)
+    return options.reply_with_values(zset, render)
 
 
 def _zlexcount(keyspace: Keyspace, argv: Argv) -> Reply:

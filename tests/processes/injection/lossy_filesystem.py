@@ -218,6 +218,13 @@ class LossyFileSystem(RealFileSystem):
         self._unsynced.append(("rename", source, destination))
 
     @_locked
+    def link(self, source: str, destination: str) -> None:
+        """Give a file a second name."""
+        file = self._files[destination] = self.open(source)
+        self._created.append(file)
+        self._unsynced.append(("create", file.disk_path, destination))
+
+    @_locked
     def remove(self, path: str) -> None:
         """Delete a file."""
         if self._files.get(path) is not None or os.path.exists(path):

@@ -1,0 +1,366 @@
+"""The tables that hold the elements of paged values, each behind a cache of its own.
+
+A *subtable* has either pages, which are named by a serial number, or the fields of one collection
+as keys with string values. Its cache shares the node's budget, and is saved like that of a database.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+from respkv.errors import InvariantViolation
+from respkv.keyspace.cache.cache import BYPASSING, CLEAN, UNLIMITED, Cache, CacheBudget, CachedKey
+from respkv.keyspace.cache.page import NAME_BYTES
+from respkv.keyspace.cache.value_records import STRING, decode, memory_size
+from respkv.keyspace.expires import Deadlines
+from respkv.keyspace.types.field_deadlines import FieldDeadlines
+from respkv.keyspace.types.indexed_set import ORDERED_MAX
+from respkv.keyspace.types.values import Container, Value, copy_value
+from respkv.storage.damage import RecordDamaged, RecordLost
+from respkv.storage.prefetch import Probe
+from respkv.storage.records import Records
+from respkv.storage.store import FileHold, Store
+from respkv.storage.table import Table, key_in, payload_in
+from respkv.storage.word_array import WordArray
+
+RECENT_PAGES_MAX: Final = 64  # that a subtable without a budget keeps
+SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
+SAMPLED_ROWS: Final = 4
+_NO_DEADLINES: Final = Deadlines(WordArray(), WordArray())
+
+
+def _ignore(key: bytes, deadlines: FieldDeadlines) -> None:
+    """Do nothing: no value of a subtable is a hash."""
+
+
+class Subtable(Cache):
+    """With a budget that has no limit, it only reads its records, and keeps few of them.
+
+    Its methods raise `RecordDamaged`, perhaps after a part of a command. A `RecordLost` names `owner`.
+    """
+
+    def __init__(
+        self, registry: "Subtables", number: int, table: Table, budget: CacheBudget
+    ) -> None:
+        super().__init__(table, _NO_DEADLINES, budget, _ignore)
+        self.registry = registry
+        self.number = number  # 0: a view
+        self.last_page: int = 0
+        self.owner: bytes | None = None  # the key
+        self.hold: FileHold | None = None  # for a view
+        self._recent: dict[bytes, CachedKey] = {}
+        self._last: CachedKey | None = None  # has bypassed the cache in `get`; often written next
+        self.add_stored(0)
+
+    def _pins(self, value: Value, size: int) -> bool:
+        return False
+
+    def _bypasses(self, position: int, size: int) -> bool:
+        return self.budget.limit_bytes == UNLIMITED or super()._bypasses(position, size)
+
+    def _named(self, loss: RecordLost) -> RecordLost:
+        return RecordLost(loss.damage, self.owner, loss.position)
+
+    def loss(self) -> RecordLost | None:
+        """Return the error for using the value, if one of its records is known to be lost."""
+        for damage, _ in self.table.lost.values():
+            return RecordLost(damage, self.owner, -1)
+        return None
+
+    def relieve(self) -> None:
+        """Evict own records if the cache is far above its limit, as one command can touch them all."""
+        budget = self.budget
+        slack = (budget.limit_bytes >> 3) + SLACK_PAGES * budget.page_bytes
+        while budget.used_bytes - slack > budget.limit_bytes and self._evictable_bytes > slack >> 1:
+            self.evict_some()
+
+    def _load(self, key: bytes, may_bypass: bool) -> CachedKey | None:
+        try:
+            return self.load(key, 0, may_bypass)
+        except RecordLost as loss:
+            raise self._named(loss) from None
+
+    # --- pages; a `CachedKey` is valid until `relieve` ----------------------------------------
+
+    def page(self, name: bytes) -> CachedKey:
+        """Return an existing page."""
+        cached = self.by_key.get(name)
+        if cached is not None:
+            cached.is_used = True
+            return cached
+        if self.budget.limit_bytes == UNLIMITED:
+            return self._recent_page(name)
+        cached = self._load(name, False)
+        if cached is None:
+            raise InvariantViolation("a page of a collection is missing")
+        return cached
+
+    def _recent_page(self, name: bytes) -> CachedKey:
+        cached = self._recent.get(name)
+        if cached is None:
+            if len(self._recent) >= RECENT_PAGES_MAX:
+                self._recent.clear()
+            self.budget.misses += 1
+            position = self.known_position(name)
+            body = self._bodies(position, position + 1)[0]
+            cached = CachedKey(name, decode(body[0], payload_in(body)), position)
+            self._recent[name] = cached
+        return cached
+
+    def warm_page(self, name: bytes, probe: Probe, is_needed: bool) -> CachedKey | None:
+        """Probe a page. If it `is_needed`, return it unless that would wait for the device."""
+        cached = self.by_key.get(name) or self._recent.get(name)
+        if cached is not None:
+            return cached
+        cold = len(probe.cold)
+        probe.add_record(self.table, name, True)
+        if is_needed and len(probe.cold) == cold and self.table.likely_address(name):
+            with suppress(RecordDamaged):  # the command reports it
+                return self.page(name)
+        return None
+
+    def changing(self, cached: CachedKey) -> None:
+        """Call it before a page changes, and `resize` afterwards."""
+        if cached.dirty_in != self.epoch:
+            assert cached.slot != BYPASSING
+            self.will_change(cached)
+
+    def add_page(self, page: Container) -> bytes:
+        """Store a new page, and return its name."""
+        self.last_page += 1
+        name = self.last_page.to_bytes(NAME_BYTES, "little")
+        self.add(name, page)
+        return name
+
+    def free_page(self, name: bytes) -> None:
+        """Remove an existing page, without reading it."""
+        self.remove(self._located(name))
+
+    def known_position(self, key: bytes) -> int:
+        """Return the position of an existing key. That reads a record only if hashes collide."""
+        return self._located(key).position
+
+    def _located(self, key: bytes) -> CachedKey:
+        cached = self.by_key.get(key)
+        if cached is not None:
+            return cached
+        positions = self.table.candidates(key)
+        for position in positions:
+            if len(positions) == 1 or key_in(self._bodies(position, position + 1)[0]) == key:
+                return CachedKey(key, b"", position)
+        raise InvariantViolation("an element of a collection is missing")
+
+    # --- fields, in the order of an `IndexedSet` -----------------------------------------------
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the value of a field; None if it is absent."""
+        cached = self.by_key.get(key)
+        if cached is None:
+            self.relieve()
+            cached = self._load(key, True)
+            if cached is None:
+                return None
+            self._last = cached if cached.slot == BYPASSING else None
+        else:
+            cached.is_used = True
+            self.budget.hits += 1
+        value = cached.value
+        assert isinstance(value, bytes)
+        return value
+
+    def put(self, key: bytes, value: bytes) -> Value | None:
+        """Store a field, and return its former value, which may be `Unloaded` if it is long."""
+        cached, last, self._last = self.by_key.get(key), self._last, None
+        if cached is not None:
+            old, cached.is_used = cached.value, True
+            self.budget.hits += 1
+            self.changing(cached)
+            cached.value = value
+            if len(value) != memory_size(old):
+                self.resize(cached)
+            return old
+        if last is not None and last.key == key:
+            self.table.write(last.position, key, STRING, value, False)
+            return last.value
+        self.relieve()
+        cached = self._head(key)
+        if cached is None:
+            self.add(key, value)
+            return None
+        old = cached.value
+        self.overwrite(cached, value)
+        return old
+
+    def append(self, keys: list[bytes], values: list[bytes]) -> None:
+        """Store fields, all distinct and new."""
+        for at in range(len(keys)):
+            self.add(keys[at], values[at])
+        self.relieve()
+
+    def pop(self, key: bytes) -> Value | None:
+        """Remove a field, and return its value like `put`."""
+        cached = self.by_key.get(key) or self._head(key)
+        if cached is None:
+            return None
+        self._close_gap(cached)
+        return cached.value
+
+    def discard(self, key: bytes) -> None:
+        """Remove an existing field, without reading it."""
+        self._close_gap(self._located(key))
+
+    def _head(self, key: bytes) -> CachedKey | None:
+        cached = self.load_head(key, True, False)
+        loss = None if cached is None else cached.loss()
+        if loss is not None:
+            raise self._named(loss)
+        return cached
+
+    def _close_gap(self, cached: CachedKey) -> None:
+        self._last = None
+        count = self.table.count
+        if count > ORDERED_MAX:
+            self.remove(cached)
+            return
+        keys, values = self.rows(cached.position + 1, count)
+        for key in reversed(keys):
+            self.remove(self._located(key))
+        self.remove(cached)
+        self.append(keys, values)
+
+    def rows(self, start: int, end: int) -> tuple[list[bytes], list[bytes]]:
+        """Return the fields and values at some positions, without caching them."""
+        keys: list[bytes] = []
+        values: list[bytes] = []
+        end, stop = min(end, self.table.count), start
+        while start < end:
+            cached = self.by_position.get(start)
+            if cached is not None:
+                value = cached.value
+                assert isinstance(value, bytes)
+                keys.append(cached.key)
+                values.append(value)
+                start += 1
+                continue
+            stop = max(stop, start + 1)
+            while stop < end and stop not in self.by_position:
+                stop += 1
+            for body in self._bodies(start, stop):
+                keys.append(key_in(body))
+                values.append(payload_in(body))
+                start += 1
+        return keys, values
+
+    def _bodies(self, start: int, end: int) -> list[bytes]:
+        try:
+            return self.table.read_adjacent(start, end)
+        except RecordLost as loss:
+            raise self._named(loss) from None
+
+    def probe_field(self, key: bytes, probe: Probe) -> None:
+        """Probe the record that `get` would read, if any."""
+        if key not in self.by_key and not self.is_complete():
+            probe.add_record(self.table, key, True)
+
+    def probe_rows(self, start: int, end: int, probe: Probe) -> None:
+        """Probe the records that `rows` would read: a few, and all if one of those is cold."""
+        if self.is_complete():
+            return
+        positions = [at for at in range(start, end) if at not in self.by_position]
+        sample = Probe()
+        for position in positions[:: len(positions) // SAMPLED_ROWS + 1]:
+            sample.add_position(self.table, position, True)
+        for position in positions if sample.cold else []:
+            probe.add_position(self.table, position, True)
+
+    # --- copies, which share the records -------------------------------------------------------
+
+    def copy(self, registry: "Subtables") -> "Subtable":
+        """Return an independent copy. The store of `registry` must have this one's files."""
+        return self._copy_to(registry.add(self.table.copy(registry.records())))
+
+    def view(self) -> "Subtable":
+        """Return a copy that is only read, and keeps the present files while it is referenced."""
+        view = Subtable(
+            self.registry, 0, self.table.copy(self.table.records), CacheBudget(UNLIMITED)
+        )
+        assert self.registry.store is not None
+        view.hold = FileHold(self.registry.store)
+        view.table.kept_files = view.hold.files
+        view.budget.page_bytes = self.budget.page_bytes
+        return self._copy_to(view)
+
+    def _copy_to(self, other: "Subtable") -> "Subtable":
+        other.last_page, other.owner = self.last_page, self.owner
+        for cached in self._evictable if self.dirty_count else []:
+            if cached.dirty_in != CLEAN:
+                other._add_dirty(cached, cached.position)
+        return other
+
+    def selected(self, positions: Iterable[int]) -> "Subtable":
+        """Return a new subtable with the fields at these positions."""
+        other = self.registry.new()
+        for position in positions:
+            cached = self.by_position.get(position)
+            if cached is None or cached.dirty_in == CLEAN:
+                other.table.append_shared(self.table, position)
+            else:
+                other._add_dirty(cached, other.table.append())
+        other.add_stored(0)
+        return other
+
+    def _add_dirty(self, original: CachedKey, position: int) -> None:
+        cached = CachedKey(original.key, copy_value(original.value), position)
+        cached.dirty_in = self.epoch
+        self.dirty_count += 1
+        self._admit(cached, original.size - len(original.key))
+
+    def drop(self) -> None:
+        self.registry.by_number.pop(self.number, None)
+        super().drop()
+
+
+class Subtables:
+    """The subtables of one store. Each belongs to one value, which must `drop` it."""
+
+    def __init__(self, store: Store | None, budget: CacheBudget) -> None:
+        self.store = store
+        self.budget = budget
+        self.by_number: dict[int, Subtable] = {}
+        self.last_number: int = 0
+        self.unclaimed: set[int] = set()  # while a checkpoint is opened
+
+    def may_page(self) -> bool:
+        """Return whether collections may get pages. Whoever only reads a store sets no limit."""
+        store = self.store
+        return store is not None and not store.is_closed and self.budget.limit_bytes != UNLIMITED
+
+    def records(self) -> Records:
+        """Return the record files."""
+        return Records(None) if self.store is None else self.store.records
+
+    def new(self) -> Subtable:
+        """Return an empty subtable."""
+        return self.add(self._new_table())
+
+    def add(self, table: Table) -> Subtable:
+        """Return a subtable with a new number, for a table that may share records."""
+        self.last_number += 1
+        if self.store is not None:
+            self.store.note_copy(table)
+        return self.open(self.last_number, table)
+
+    def open(self, number: int, table: Table) -> Subtable:
+        """Return the subtable for a table of a checkpoint."""
+        subtable = self.by_number[number] = Subtable(self, number, table, self.budget)
+        return subtable
+
+    def claim(self, number: int, last_page: int) -> Subtable:
+        """Return the subtable that a head names. A checkpoint has no table for an empty one."""
+        subtable = self.by_number.get(number) or self.open(number, self._new_table())
+        subtable.last_page = last_page
+        self.unclaimed.discard(number)
+        return subtable
+
+    def _new_table(self) -> Table:
+        return Table(self.records(), 0 if self.store is None else self.store.seed, 0)

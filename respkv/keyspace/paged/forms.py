@@ -1,0 +1,110 @@
+"""Converts a collection of any type to its paged form and back, and opens a saved one."""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.keyspace.cache.subtables import Subtable, Subtables
+from respkv.keyspace.cache.value_records import load_object, needs_attachment
+from respkv.keyspace.paged.hash import loading_hash, open_hash
+from respkv.keyspace.paged.list import PagedList, open_list
+from respkv.keyspace.paged.members import PagedSet, in_memory, open_set
+from respkv.keyspace.paged.pending import group_maker, is_misplaced_group
+from respkv.keyspace.paged.stream import loading_stream, open_stream
+from respkv.keyspace.paged.zset import loading_zset, open_zset
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.type_table.table import TYPE_NAMES
+from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.list import List
+from respkv.keyspace.types.list import loading as loading_list
+from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.set import loading as loading_set
+from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.values import ATTACHED_BYTES, Container, shrunk_elements
+from respkv.keyspace.types.zset import ZSet
+from respkv.steps import Steps, finish
+
+_OPENERS: Final[dict[int, Callable[[DumpReader, list[Subtable]], Container]]] = {
+    Hash.type_code: open_hash,
+    List.type_code: open_list,
+    Set.type_code: open_set,
+    ZSet.type_code: open_zset,
+    Stream.type_code: open_stream,
+}
+
+
+def may_page(value: Container, registry: Subtables) -> bool:
+    """Return whether a value is an object that could be paged."""
+    return value.type_code in _OPENERS and not value.is_paged() and registry.may_page()
+
+
+def is_misplaced(value: Container, registry: Subtables) -> bool:
+    """Return whether a value should be replaced by `in_other_form`."""
+    if not value.is_paged():
+        is_large = value.references() > registry.budget.paged_elements
+        return (is_large or needs_attachment(value, value.memory_bytes())) and may_page(
+            value, registry
+        )
+    groups = value.groups.values() if isinstance(value, Stream) else ()
+    return _has_shrunk(value, registry) or any([is_misplaced_group(at, registry) for at in groups])
+
+
+def _has_shrunk(value: Container, registry: Subtables) -> bool:
+    size = value.memory_bytes()
+    return (
+        value.references() <= shrunk_elements(registry.budget.paged_elements)
+        and size < ATTACHED_BYTES // 4
+        and not needs_attachment(value, size)
+    )
+
+
+def in_other_form(value: Container, registry: Subtables) -> Container:
+    """Return a paged value for an object, or the reverse; or a stream with groups in other forms."""
+    if not value.is_paged():
+        return reloaded(value, registry)
+    if isinstance(value, Stream) and not _has_shrunk(value, registry):
+        for name, group in list(value.groups.items()):
+            if is_misplaced_group(group, registry):
+                value.groups[name] = group.reloaded(group_maker(registry))
+                _drop(group.subtables())
+        return value
+    other = in_memory(value)
+    _drop(value.subtables())
+    return other
+
+
+def _drop(subtables: list[Subtable]) -> None:
+    for subtable in subtables:
+        subtable.drop()
+
+
+def loading_large(registry: Subtables, code: int, dump: DumpReader) -> Steps[Container]:
+    """Return the container that a dump describes; paged, if its type and the store allow that."""
+    name = TYPE_NAMES[code] if registry.may_page() else ""
+    if name == Hash.type_name:
+        return (yield from loading_hash(code, dump, registry))
+    if name == List.type_name:
+        return (yield from loading_list(dump, PagedList(registry.new())))
+    if name == Set.type_name:
+        return (yield from loading_set(dump, PagedSet(registry.new())))
+    if name == ZSet.type_name:
+        return (yield from loading_zset(dump, registry))
+    if name == Stream.type_name:
+        return (yield from loading_stream(dump, registry))
+    return (yield from load_object(code, dump))
+
+
+def reloaded(value: Container, registry: Subtables) -> Container:
+    """Return an independent copy of a collection, in the form that `loading_large` gives it."""
+    source = value if value.is_paged() else value.unpacked()
+    copy = finish(loading_large(registry, source.dump_code(), DumpReader(b"", (), source.pieces())))
+    copy.set_high_water_marks(*source.high_water_marks())
+    return copy
+
+
+def open_paged(registry: Subtables, payload: bytes) -> Container:
+    """Return the value of an opened checkpoint that has this type code and `paged_head`."""
+    head = DumpReader(payload)
+    code = head.read(1)[0]
+    numbers = head.numbers("Q", 2 * int.from_bytes(head.read(4), "little"))
+    claimed = [registry.claim(numbers[at], numbers[at + 1]) for at in range(0, len(numbers), 2)]
+    return _OPENERS[code](head, claimed)

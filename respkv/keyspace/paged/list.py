@@ -1,0 +1,193 @@
+"""A list whose middle is in a tree. Both ends are in memory, so few pushes and pops reach a page."""
+
+from collections.abc import Iterator
+from struct import Struct
+from typing import Any, Final
+
+from respkv.keyspace.cache.page import ITEM_BYTES, total_size
+from respkv.keyspace.cache.subtables import Subtable
+from respkv.keyspace.paged.tree import UNSORTED, Tree
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.strings.packed import pack_items
+from respkv.keyspace.strings.shared import SHORT_BYTES
+from respkv.keyspace.types.list import LIST_BYTES, List
+from respkv.keyspace.types.values import shrunk_elements
+from respkv.storage.prefetch import Probe
+
+LOOSE_LEAVES: Final = 4  # the ends together hold as much as this many leaves
+KEPT_ITEMS: Final = 8  # at an end whose other items move to the tree
+PROBED_LEAVES: Final = 64
+_ENDS: Final = Struct("<II")
+
+
+class PagedList(List):
+    """The items are `_left` backwards, `_tree`, and `_right`. Reading moves none of them."""
+
+    def __init__(self, pages: Subtable) -> None:
+        super().__init__()
+        self._tree = Tree(pages, UNSORTED)
+        self._left: list[bytes] = []
+        self._right: list[bytes] = []
+
+    def push(self, items: list[bytes], left: bool) -> None:
+        end, tree = self._left if left else self._right, self._tree
+        end += items
+        self.count += len(items)
+        self.payload_bytes += total_size(items)
+        if (
+            len(end) > LOOSE_LEAVES * tree.leaf_items
+            or self.payload_bytes - tree.size > LOOSE_LEAVES * tree.leaf_bytes
+        ):
+            for is_left in (True, False):
+                end = self._left if is_left else self._right
+                if len(end) > tree.leaf_items or total_size(end) > tree.leaf_bytes:
+                    self._move_to_tree(is_left, min(len(end) // 2, KEPT_ITEMS))
+
+    def _move_to_tree(self, left: bool, kept: int) -> None:
+        end, tree = self._left if left else self._right, self._tree
+        moved, step = len(end) - kept, self.part_items()
+        for start in range(0, moved, step):
+            items = end[start : min(start + step, moved)]
+            tree.insert(0 if left else tree.count, items[::-1] if left else items)
+        del end[:moved]
+
+    def _filled_end(self, left: bool) -> list[bytes]:
+        end, other = (self._left, self._right) if left else (self._right, self._left)
+        if not end:
+            if self._tree.count:
+                items = self._tree.pop_leaf(left)
+                end += items[::-1] if left else items
+            else:
+                end += other[::-1]
+                other.clear()
+        return end
+
+    def pop(self, left: bool) -> bytes:
+        item = self._filled_end(left).pop()
+        self.count -= 1
+        self.payload_bytes -= len(item)
+        return item
+
+    def pop_some(self, count: int, left: bool) -> list[bytes]:
+        return [self.pop(left) for _ in range(min(count, self.count))]
+
+    def drop(self, count: int, left: bool) -> None:
+        loose = min(count, len(self._left if left else self._right))
+        self.pop_some(loose, left)
+        in_tree = min(count - loose, self._tree.count) if count > self._tree.leaf_items else 0
+        start = 0 if left else self._tree.count - in_tree
+        self._remove_from_tree(start, start + in_tree)
+        self.pop_some(count - loose - in_tree, left)
+
+    def _remove_from_tree(self, start: int, stop: int) -> None:
+        size = self._tree.size
+        self._tree.remove(start, stop)
+        self.count -= stop - start
+        self.payload_bytes -= size - self._tree.size
+
+    def _whole_tree(self) -> Tree:
+        self._move_to_tree(True, 0)
+        self._move_to_tree(False, 0)
+        return self._tree
+
+    def get(self, index: int) -> bytes:
+        return self.between(index % self.count, index % self.count + 1)[0]
+
+    def set(self, index: int, item: bytes) -> None:
+        self._whole_tree().replace(index % self.count, item)
+        self.payload_bytes = self._tree.size
+
+    def insert(self, index: int, item: bytes) -> None:
+        self._whole_tree().insert(index, [item])
+        self.count, self.payload_bytes = self._tree.count, self._tree.size
+
+    def between(self, start: int, end: int) -> list[bytes]:
+        first = len(self._left)
+        past = first + self._tree.count
+        items = self._left[max(first - end, 0) : max(first - start, 0)]
+        items.reverse()
+        ahead = 1 if end - start > self._tree.leaf_items else 0
+        items += self._tree.between(max(start - first, 0), end - first, ahead)
+        if end > past:
+            items += self._right[max(start - past, 0) : end - past]
+        return items
+
+    def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
+        found: list[int] = []
+        for position in self._positions_of(item, left, min(within, self.count)):
+            if skip:
+                skip -= 1
+                continue
+            found.append(position)
+            if len(found) == limit:
+                break
+        return found
+
+    def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
+        passed, step, step_max = 0, KEPT_ITEMS, self.part_items()
+        while passed < within:
+            step = min(2 * step, step_max, within - passed)
+            start = passed if left else self.count - passed - step
+            items = self.between(start, start + step)
+            if item in items:
+                for at in range(step) if left else range(step - 1, -1, -1):
+                    if items[at] == item:
+                        yield start + at
+            passed += step
+
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        positions = self.find(item, left, 0, limit, self.count)
+        if positions:
+            self._whole_tree()
+        for position in reversed(positions) if left else positions:
+            self._remove_from_tree(position, position + 1)
+        return len(positions)
+
+    def probe(self, index: int, probe: Probe) -> None:
+        """Probe the leaf with a position."""
+        self._tree.probe_rank(index - len(self._left), probe)
+
+    def probe_end(self, left: bool, pops: int, probe: Probe) -> None:
+        """Probe the leaves that the next pops at one end need."""
+        tree, pops = self._tree, pops - len(self._left if left else self._right)
+        if tree.count and pops > 0:
+            step = min(tree.leaf_items, tree.leaf_bytes * tree.count // (tree.size + 1) + 1)
+            for rank in range(0, min(pops, PROBED_LEAVES * step), step):
+                tree.probe_rank(rank if left else tree.count - 1 - rank, probe)
+
+    def is_small(self) -> bool:
+        return False
+
+    def may_need_other_form(self, elements_max: int) -> bool:
+        return self.count <= shrunk_elements(elements_max)
+
+    def memory_bytes(self) -> int:
+        each = 2 if self.payload_bytes < SHORT_BYTES * self.count else ITEM_BYTES  # as a `List`
+        return LIST_BYTES + self.payload_bytes + each * self.count
+
+    def unpacked_bytes(self) -> int:
+        return LIST_BYTES + self.payload_bytes + ITEM_BYTES * self.count
+
+    def is_paged(self) -> bool:
+        return True
+
+    def subtables(self) -> list[Any]:
+        return [self._tree.pages]
+
+    def head(self) -> bytes:
+        ends = _ENDS.pack(len(self._left), len(self._right)) + pack_items(self._left + self._right)
+        return self._tree.head() + ends
+
+    def with_subtables(self, subtables: list[Any]) -> "PagedList":
+        return open_list(DumpReader(self.head()), subtables)
+
+
+def open_list(head: DumpReader, subtables: list[Subtable]) -> PagedList:
+    """Return the list that has this `head`."""
+    list_ = PagedList(subtables[0])
+    tree = list_._tree.load(head)
+    left, right = head.unpack(_ENDS)
+    items = head.strings(left + right)
+    list_._left, list_._right = items[:left], items[left:]
+    list_.count, list_.payload_bytes = tree.count + len(items), tree.size + total_size(items)
+    return list_

@@ -1,0 +1,177 @@
+"""A consumer group whose pending entries are in trees: one for the group, and one for each consumer."""
+
+from collections.abc import Iterator, MutableMapping
+from functools import partial
+from typing import Any, Final
+
+from respkv.keyspace.cache.subtables import Subtable, Subtables
+from respkv.keyspace.paged.tree import Tree
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.types.sorted_ids import SortedIds
+from respkv.keyspace.types.stream_groups import (
+    DELIVERY,
+    PIECE_ENTRIES,
+    Consumer,
+    Delivery,
+    Group,
+    NewGroup,
+    delivery_record,
+    hashed_id,
+)
+from respkv.keyspace.types.values import shrunk_elements
+from respkv.storage.prefetch import Probe
+
+ID_BYTES: Final = 16
+_NAME_AT: Final = ID_BYTES + DELIVERY.size
+
+
+class PagedIds(SortedIds):
+    """The ids that begin the items of a tree. Unless it owns the tree, it only reads it."""
+
+    def __init__(self, tree: Tree, is_owner: bool) -> None:
+        self.tree = tree
+        self._is_owner = is_owner
+
+    def __len__(self) -> int:
+        return self.tree.count
+
+    def add(self, number: int) -> None:
+        if self._is_owner:
+            self.tree.put(hashed_id(number))
+
+    def add_some(self, numbers: list[int]) -> None:
+        for number in numbers:
+            self.add(number)
+
+    def remove(self, number: int) -> None:
+        if self._is_owner:
+            self.tree.discard(hashed_id(number))
+
+    def first(self) -> int:
+        return int.from_bytes(self.tree.get(0)[:ID_BYTES], "big")
+
+    def last(self) -> int:
+        return int.from_bytes(self.tree.get(self.tree.count - 1)[:ID_BYTES], "big")
+
+    def not_below(self, start: int, count: int) -> list[int]:
+        rank = self.tree.count if start >> 8 * ID_BYTES else self.tree.rank(hashed_id(start))
+        items = self.tree.between(rank, rank + count, 1)
+        return [int.from_bytes(item[:ID_BYTES], "big") for item in items]
+
+
+class PagedDeliveries(MutableMapping[bytes, Delivery]):
+    """Each item is a `delivery_record`, and each read returns a new `Delivery`."""
+
+    def __init__(self, tree: Tree, consumers: dict[bytes, Consumer], released: Consumer) -> None:
+        self._tree = tree
+        self._consumers = consumers
+        self._released = released
+
+    def __len__(self) -> int:
+        return self._tree.count
+
+    def __iter__(self) -> Iterator[bytes]:
+        return (record[:ID_BYTES] for records in _parts(self._tree) for record in records)
+
+    def __getitem__(self, key: bytes) -> Delivery:
+        delivery = self._delivery(self._tree.find(key))
+        if delivery is None:
+            raise KeyError(key)
+        return delivery
+
+    def __setitem__(self, key: bytes, delivery: Delivery) -> None:
+        self._tree.put(delivery_record(key, delivery, self._released))
+
+    def __delitem__(self, key: bytes) -> None:
+        self._tree.discard(key)
+
+    def get(self, key: bytes, default: Any = None) -> Any:
+        """Like `dict.get`."""
+        return self._delivery(self._tree.find(key)) or default
+
+    def pop(self, key: bytes, default: Any = None) -> Any:
+        """Like `dict.pop` with a default."""
+        return self._delivery(self._tree.discard(key)) or default
+
+    def _delivery(self, record: bytes | None) -> Delivery | None:
+        if record is None:
+            return None
+        time_ms, count, serial, is_released = DELIVERY.unpack_from(record, ID_BYTES)
+        owner = self._released if is_released else self._consumers[record[_NAME_AT:]]
+        return Delivery(owner, time_ms, count, serial)
+
+
+class PagedGroup(Group):
+    """All its trees are in one subtable."""
+
+    def __init__(self, name: bytes, last_id: int, entries_read: int, pages: Subtable) -> None:
+        self._tree = Tree(pages, ID_BYTES)
+        super().__init__(name, last_id, entries_read)
+        self.deliveries = PagedDeliveries(self._tree, self.consumers, self.released)
+        self.pending = PagedIds(self._tree, False)
+
+    def new_ids(self) -> SortedIds:
+        return PagedIds(Tree(self._tree.pages, ID_BYTES), True)
+
+    def subtables(self) -> list[Any]:
+        return [self._tree.pages]
+
+    def records(self) -> Iterator[list[bytes]]:
+        return _parts(self._tree)
+
+    def probe(self, entry_id: int, probe: Probe) -> None:
+        """Probe the leaf with the delivery of an entry."""
+        self._tree.probe_key(hashed_id(entry_id), probe)
+
+    def head(self) -> bytes:
+        """Return the state of the trees outside their pages."""
+        return b"".join([tree.head() for tree in self.trees()])
+
+    def trees(self) -> list[Tree]:
+        """Return the group's tree, and those of its consumers."""
+        lists = [
+            self.pending,
+            *[each.pending for each in (self.released, *self.consumers.values())],
+        ]
+        return [each.tree for each in lists if isinstance(each, PagedIds)]
+
+
+def _parts(tree: Tree) -> Iterator[list[bytes]]:
+    for start in range(0, tree.count, PIECE_ENTRIES):
+        yield tree.between(start, start + PIECE_ENTRIES, 1)
+
+
+def open_group(emptied: Group, head: DumpReader, pages: Subtable) -> Group:
+    """Return the group that has this `head`, and otherwise equals one without pending entries."""
+    group = PagedGroup(emptied.name, emptied.last_id, emptied.entries_read, pages)
+    group.serial = emptied.serial
+    for each in emptied.consumers.values():
+        group.consumer(each.name, each.seen_ms).active_ms = each.active_ms
+    for tree in group.trees():
+        tree.load(head)
+    return group
+
+
+def _needs_pages(pending: int, registry: Subtables) -> bool:
+    """Return whether so many pending entries are too many for the head of a stream."""
+    return pending > registry.budget.paged_elements >> 2
+
+
+def is_misplaced_group(group: Group, registry: Subtables) -> bool:
+    """Return whether a group of a paged stream should be reloaded with the `group_maker`."""
+    if isinstance(group, PagedGroup):
+        return len(group.pending) <= shrunk_elements(registry.budget.paged_elements)
+    return _needs_pages(len(group.pending), registry)
+
+
+def group_maker(registry: Subtables) -> NewGroup:
+    """Return the function that gives the groups of a paged stream their form."""
+    return partial(_new_group, registry)
+
+
+def _new_group(
+    registry: Subtables, name: bytes, last_id: int, entries_read: int, pending: int
+) -> Group:
+    if _needs_pages(pending, registry):
+        return PagedGroup(name, last_id, entries_read, registry.new())
+    return Group(name, last_id, entries_read)

@@ -1,0 +1,78 @@
+"""Names in the order of an 8-byte score: the members of a sorted set, or fields with deadlines."""
+
+from collections.abc import Iterator
+from heapq import merge
+from itertools import islice
+from typing import Final
+
+from respkv.keyspace.cache.page import total_size
+from respkv.keyspace.cache.subtables import Subtable
+from respkv.keyspace.paged.tree import WHOLE, Tree
+from respkv.steps import Steps
+
+SCORE_BYTES: Final = 8
+REMOVED_AT_ONCE: Final = 1_024
+SORTED_ITEMS: Final = 16_384  # sorting this many takes about 10 ms
+SORTED_BYTES: Final = 4 << 20
+MERGED_AT_ONCE: Final = 512
+
+
+class ScoredNames:
+    """`names` has each one's score, and `tree` each score followed by its name."""
+
+    def __init__(self, names: Subtable, pages: Subtable) -> None:
+        self.names = names
+        self.tree = Tree(pages, WHOLE)
+        self._unsorted: list[bytes] = []  # while it is loaded
+        self._unsorted_bytes: int = 0
+        self._sorted: list[Tree] = []
+
+    def set(self, name: bytes, score: bytes) -> bool:
+        """Give a name a score; return whether the name is new."""
+        old = self.names.put(name, score)
+        if isinstance(old, bytes):
+            self.tree.discard(old + name)
+        self.tree.put(score + name)
+        return old is None
+
+    def remove(self, name: bytes) -> bool:
+        """Remove a name; return whether it was there."""
+        old = self.names.pop(name)
+        if isinstance(old, bytes):
+            self.tree.discard(old + name)
+        return old is not None
+
+    def remove_ranks(self, start: int, stop: int) -> None:
+        """Remove the names start <= rank < stop, lowest first."""
+        while start < stop:
+            items = self.tree.between(start, min(stop, start + REMOVED_AT_ONCE), 1)
+            for item in items:
+                self.names.discard(item[SCORE_BYTES:])
+            self.tree.remove(start, start + len(items))
+            stop -= len(items)
+
+    def load(self, names: list[bytes], scores: list[bytes]) -> None:
+        """Add distinct names to a new object, which is unusable until `sorting` has run.
+
+        Adding them to the tree one by one would rewrite a page for each, so this is a merge sort.
+        """
+        self.names.append(names, scores)
+        self._unsorted += [scores[at] + name for at, name in enumerate(names)]
+        self._unsorted_bytes += total_size(names)
+        if len(self._unsorted) > SORTED_ITEMS or self._unsorted_bytes > SORTED_BYTES:
+            self._sorted.append(Tree(self.tree.pages, WHOLE))
+            self._sorted[-1].insert(0, sorted(self._unsorted))
+            self._unsorted, self._unsorted_bytes = [], 0
+
+    def sorting(self) -> Steps[None]:
+        """Complete the calls of `load`."""
+        merged = merge(sorted(self._unsorted), *map(_draining, self._sorted))
+        self._unsorted, self._sorted = [], []
+        while items := list(islice(merged, MERGED_AT_ONCE)):
+            self.tree.insert(self.tree.count, items)
+            yield 0
+
+
+def _draining(tree: Tree) -> Iterator[bytes]:
+    while tree.count:
+        yield from tree.pop_leaf(True)

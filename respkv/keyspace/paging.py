@@ -1,0 +1,68 @@
+"""When a collection changes between an object and its paged form; see "Pages" in DESIGN.md.
+
+The form is node-local, and no reply or dump depends on it. A change of form replaces the object at
+a key, so it must not happen while a handler holds that.
+"""
+
+from contextlib import suppress
+from typing import Final
+
+from respkv.keyspace.cache.cache import CachedKey
+from respkv.keyspace.cache.subtables import Subtables
+from respkv.keyspace.database import Database
+from respkv.keyspace.lazyfree import LazyFreeQueue
+from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
+from respkv.keyspace.types.feed import Feed
+from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.values import Container
+from respkv.storage.damage import RecordDamaged
+
+RELOADED_ELEMENTS: Final = 512  # loading more takes a hundred times as long as a command
+SUBTABLES_MAX: Final = 10_000  # for `page_if_reloaded`; each adds 10 µs to a checkpoint's start
+
+
+def rearrange(database: Database, lazy_free: LazyFreeQueue) -> None:
+    """Give each of the `misplaced` values the form that suits its size."""
+    for key in list(database.misplaced):
+        cached = database.cache.by_key.get(key)
+        if cached is None or not isinstance(value := cached.value, Container):
+            continue
+        if is_misplaced(value, database.registry):
+            _change_form(database, cached, value, lazy_free)
+    database.misplaced.clear()
+
+
+def page_if_reloaded(database: Database, cached: CachedKey, lazy_free: LazyFreeQueue) -> None:
+    """Give pages to a medium collection that was just loaded for the second time in a short while."""
+    value, registry = cached.value, database.registry
+    if (
+        isinstance(value, Container)
+        and value.references() > RELOADED_ELEMENTS
+        and database.cache.was_missed(cached)
+        and may_page(value, registry)
+        and len(registry.by_number) < SUBTABLES_MAX
+        and not registry.records().is_stalled
+    ):
+        _change_form(database, cached, value, lazy_free)
+
+
+def _change_form(
+    database: Database, cached: CachedKey, value: Container, lazy_free: LazyFreeQueue
+) -> None:
+    database.cache.will_change(cached)
+    with suppress(RecordDamaged):  # the read has reported it
+        other = in_other_form(value, database.registry)
+        database.discount(cached)
+        cached.value = other
+        database.count(cached)
+        if not value.is_paged():
+            lazy_free.add_value(value)
+
+
+def rearrange_feed(feed: Feed, registry: Subtables) -> None:
+    """Like `rearrange`, for the stream of the change feed."""
+    if is_misplaced(feed.stream, registry):
+        with suppress(RecordDamaged):
+            stream = in_other_form(feed.stream, registry)
+            assert isinstance(stream, Stream)
+            feed.use(stream)

@@ -1,0 +1,107 @@
+"""Each paged type replies like its object, with tiny pages and through checkpoints and compactions."""
+
+from random import Random
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from respkv.keyspace.types.values import Container
+from tests.commands.comparison import EXAMPLES
+from tests.storage.pair import Pair
+
+# In a call, K is a key, N a number, S a signed one, M a member, V a value, and I a stream ID. A word
+# that ends with * stands for itself and the rest of the call, many times.
+GENERIC = "COPY K K REPLACE; RENAME K K; COPY K K DB 1 REPLACE; SWAPDB 0 1; DUMP K; PEXPIRE K 9N"
+CALLS = {
+    "list": """RPUSH K V*; LPUSH K V*; RPUSH K V; LPUSH K V; LPOP K; RPOP K; LPOP K N; RPOP K N;
+        LRANGE K S S; LINDEX K S; LSET K S V; LINSERT K BEFORE V V; LINSERT K AFTER V V; LLEN K;
+        LREM K S V; LREM K 0 V; LTRIM K N -N; LTRIM K 1 -2; LPOS K V RANK S COUNT 0; LPOS K V MAXLEN N;
+        LMOVE K K LEFT RIGHT; LMOVE K K RIGHT LEFT; LMPOP 2 K K RIGHT COUNT N; SORT K ALPHA STORE K""",
+    "hash": """HSET K M* V; HSET K M* V; HSET K M V; HDEL K M*; HDEL K M; HGET K M; HMGET K M M M;
+        HINCRBY K nM S; HGETALL K; HVALS K; HSCAN K N COUNT N; HRANDFIELD K S WITHVALUES; HLEN K;
+        HRANDFIELD K; HPEXPIRE K 1N FIELDS 3 M M M; HSETEX K PX N1 FIELDS 2 M V M V; HGETDEL K FIELDS 1 M;
+        HPERSIST K FIELDS 2 M M; HPTTL K FIELDS 2 M M; KEYS *; EXISTS K; SCAN 0 TYPE hash""",
+    "set": """SADD K M*; SADD K N*; SADD K M; SREM K M*; SREM K M; SPOP K; SPOP K N; SMEMBERS K;
+        SISMEMBER K M; SMOVE K K M; SSCAN K N COUNT N; SRANDMEMBER K S; SINTER K K; SINTERCARD 2 K K LIMIT N;
+        SUNIONSTORE K K K; SDIFF K K; SINTERSTORE K K K; SORT K ALPHA LIMIT 0 N""",
+    "zset": """ZADD K S* M; ZADD K S* M; ZADD K 0* M; ZADD K S M; ZADD K GT CH S M S M; ZINCRBY K S.5 M;
+        ZADD K inf M -inf M; ZREM K M*; ZREM K M; ZSCORE K M; ZRANK K M; ZREVRANK K M WITHSCORE;
+        ZRANGE K S S WITHSCORES; ZRANGE K S (S BYSCORE LIMIT N N; ZRANGE K +inf (S BYSCORE REV;
+        ZRANGEBYLEX K [M (M; ZCOUNT K (S inf; ZPOPMIN K; ZPOPMAX K N; ZPOPMIN K N; ZREMRANGEBYRANK K N S;
+        ZREMRANGEBYSCORE K S S; ZREMRANGEBYLEX K (M [M; ZSCAN K N COUNT N; ZRANDMEMBER K S WITHSCORES;
+        ZUNIONSTORE K 2 K K WEIGHTS S 2; ZINTER 2 K K WITHSCORES; ZDIFF 2 K K; ZRANGESTORE K K N S""",
+    "stream": """XADD K * f V; XADD K * f V g V; XADD K MAXLEN N0 * f V; XADD K MAXLEN ~ N0 * f V;
+        XADD K I f V; XADD K IDMP M M * f V; XDEL K I*; XTRIM K MINID I; XTRIM K MAXLEN N ACKED;
+        XTRIM K MINID I DELREF; XSETID K I; XRANGE K I + COUNT N; XREVRANGE K I - COUNT N;
+        XREAD COUNT N STREAMS K I; XGROUP CREATE K gG 0; XGROUP SETID K gG I; XGROUP DELCONSUMER K gG cG;
+        XREADGROUP GROUP gG cG COUNT N STREAMS K >; XREADGROUP GROUP gG cG COUNT N STREAMS K >;
+        XREADGROUP GROUP gG cG COUNT N STREAMS K I; XREADGROUP GROUP gG cG COUNT N CLAIM 0 STREAMS K >;
+        XACK K gG I*; XACKDEL K gG ACKED IDS 2 I I; XNACK K gG FAIL IDS 2 I I FORCE; XPENDING K gG;
+        XPENDING K gG I + N cG; XCLAIM K gG cG 0 I I FORCE; XAUTOCLAIM K gG cG 0 I COUNT N;
+        XINFO STREAM K FULL; XINFO GROUPS K; XGROUP DESTROY K g1""",
+}
+
+
+def word_for(random: Random, template: str) -> bytes:
+    if (template.isupper() and len(template) > 2) or template in ("GT", "CH", "DB", "PX"):
+        return template.encode()
+    number = random.randrange(random.choice((3, 30, 300)))
+    member = f"m{number}" + "." * (number % 7 == 0) * number
+    fields = {
+        "K": random.choice("aab"),
+        "N": number,
+        "S": number * random.choice((1, -1)),
+        "M": member,
+        "V": member * (number % 4),
+        "I": f"{random.randrange(400)}-1",
+        "G": random.randrange(2),
+    }
+    return "".join(str(fields.get(letter, letter)) for letter in template).encode()
+
+
+def call_for(random: Random, line: str) -> list[bytes]:
+    words = line.split()
+    for at, word in enumerate(words):
+        if word.endswith("*") and len(word) > 1:
+            words[at:] = [word[:-1], *words[at + 1 :]] * random.choice((2, 40, 400))
+            break
+    return [word_for(random, word) for word in words]
+
+
+def fill_streams(pair: Pair) -> None:
+    for key in "ab":
+        pair.call(f"XGROUP CREATE {key} g0 0 MKSTREAM".encode().split())
+        for number in range(1, 400, 1 + (key == "b")):
+            pair.call([b"XADD", key.encode(), b"%d-1" % number, b"f", bytes(number % 5 * 200)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", CALLS)
+@settings(max_examples=EXAMPLES // 12)
+@given(
+    st.integers(0, 1 << 32),
+    st.sampled_from([0, 20_000, 1 << 30]),
+    st.sampled_from([(0, 16), (4, 128), (150, 400)]),
+)
+def test_random_calls(kind: str, seed: int, cache_bytes: int, page_limits) -> None:
+    pair = Pair(seed, cache_bytes, page_limits)
+    random, lines = pair.random, CALLS[kind].split(";") * 3 + GENERIC.split(";")
+    pair.stored.is_portable = seed % 3 == 0
+    if kind == "stream":
+        fill_streams(pair)
+    views, paged = [], 0
+    for step in range(150):
+        pair.call(call_for(random, random.choice(lines[:2] if step % 25 == 0 else lines)))
+        pair.stored.is_portable &= step < 100
+        if step % 3 == 0:
+            pair.interrupt()
+        value = pair.stored.keyspace.database.get_cached(b"a")
+        if isinstance(value, Container) and value.is_paged():
+            paged += 1
+            if step % 10 == 0:
+                views.append((value.view(), value.dump()))
+    assert paged or page_limits[0] > 4
+    assert all(view.dump() == dump for view, dump in views)
+    views.clear()
+    pair.finish()
