@@ -50,6 +50,7 @@ from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.search import search, search_vectors
 from bench.small_values import small_values
 from bench.storage.all_data import all_data
+from bench.storage.backlog import backlog
 from bench.storage.misses import MISSES_SECONDS, misses
 from bench.storage.one_node import cold_data, many_keys, overwrites
 from bench.storage.rates import cache_rates
@@ -79,6 +80,7 @@ SCENARIOS = {
     "http": request_rate,
     "cliffs": cliffs,
     "many-keys": many_keys,
+    "backlog": backlog,
     "overwrites": overwrites,
     "cold-data": cold_data,
     "all-data": all_data,
@@ -294,7 +296,7 @@ def main() -> int:
         type=int,
         nargs="+",
         default=[],
-        help="numbers of keys for many-keys, overwrites, cold-data, all-data, split, cache-rates "
+        help="numbers of keys for many-keys, backlog, overwrites, cold-data, all-data, split, cache-rates "
         "and misses",
     )
     parser.add_argument("--rounds", type=int, default=5)

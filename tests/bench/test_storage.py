@@ -10,12 +10,13 @@ import pytest
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.report import PURE, Figure
+from bench.storage.backlog import backlog
 from bench.storage.one_node import cold_data, many_keys, overwrites
 
 pytestmark = pytest.mark.reference
 
 
-@pytest.mark.parametrize("scenario", [many_keys, overwrites, cold_data])
+@pytest.mark.parametrize("scenario", [many_keys, backlog, overwrites, cold_data])
 def test_each_figure_is_measured(tmp_path: Path, scenario: Callable[[Bench], list[Figure]]) -> None:
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
     bench = Bench([build], None, tmp_path, 1, 0.1, 0, random.Random(1), print, keys=[1_100])

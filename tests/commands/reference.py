@@ -119,6 +119,8 @@ class Served(Server):
         )
         self._process.start()
         super().__init__(path)
+        if HAS_NO_CACHE and program[0] == "respkv":
+            assert self._process.ask(b"DEBUG PAGE-LIMITS %d %d" % PAGE_LIMITS) == b"+OK\r\n"
 
     def close(self) -> None:
         """Stop the process."""

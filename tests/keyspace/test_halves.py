@@ -1,5 +1,6 @@
 """After a split, the two keyspaces together equal one that ran the same commands and did not split."""
 
+from contextlib import closing
 from random import Random
 
 import pytest
@@ -9,16 +10,20 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
+from respkv.keyspace.paged.members import in_memory
 from respkv.keyspace.slots import SLOTS, Layout, slot_of
+from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
 from respkv.keyspace.snapshots.state import state_digest
+from respkv.keyspace.types.values import Container
 from respkv.replica.apply.replay import apply_entry
-from respkv.steps import finish
+from respkv.steps import complete, finish
 from respkv.storage.volume import FileSet
 from respkv.wire.run import encode_command
 from tests.commands.reference import split
 from tests.feed.calls import Calls
+from tests.storage.pair import NOW_MS
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
-from tests.storage.test_keyspace import LARGE, NOW_MS
+from tests.storage.test_keyspace import LARGE
 
 
 class Replicas:
@@ -28,9 +33,10 @@ class Replicas:
         self.model, self.index = Keyspace(1), 0
         self.replicas = [Keyspace(1)]
         self.replicas[0].node.services = NoNode(lambda _: Backing())
-        for stored in (StoredKeyspace(seed), StoredKeyspace(seed, 3_000)):
+        for stored in (StoredKeyspace(seed), StoredKeyspace(seed, 3_000, (1, 64))):
             child = Backing(FileSet(stored.file_set.volume, 1), stored.budget)
             stored.keyspace.node.services = NoNode(lambda _, child=child: child.another())
+            stored.disk.has_links = seed % 3 != 1
             stored.keyspace.resize_databases(1)
             self.replicas.append(stored.keyspace)
 
@@ -58,7 +64,8 @@ class Replicas:
 def digest_of(items):
     keyspace = Keyspace(1)
     for key, value, deadline_ms in sorted(items, key=lambda item: item[0]):
-        keyspace.store(0, key, value, deadline_ms)
+        is_paged = isinstance(value, Container) and value.is_paged()
+        keyspace.store(0, key, in_memory(value) if is_paged else value, deadline_ms)
     return state_digest(keyspace)
 
 
@@ -91,7 +98,31 @@ def test_large_values_that_change_during_the_copy(kind):
         for key in "ab":
             replicas.apply(f"{name} {key} " + " ".join(words).replace("N", str(number)))
     for child in replicas.finish():
-        assert len(child.database.expiring_hashes()) == (kind == "hash")
+        assert len(child.database.expiring_hashes().due(2 * NOW_MS, 9)) == (kind == "hash")
+
+
+@pytest.mark.parametrize("seed", [0, 1], ids=["hard links", "no hard links"])
+def test_both_halves_save_and_open_their_paged_values(seed):
+    replicas = Replicas(seed)
+    replicas.apply("RESPKV.FEED ON __feed__ 500")
+    for number in range(200):
+        replicas.apply(f"ZADD {'ab'[number % 2]} {number % 7} member{number}")
+    replicas.apply("RESPKV.SPLIT BEGIN 1 2")
+    for half in (replicas.finish()[2], replicas.replicas[2]):
+        assert half.database.get(half.database.key_at(0)).is_paged()
+        name = f"checkpoint-{half.split.partition}"
+        with closing(KeyspaceCheckpoint(half)) as checkpoint:
+            complete(checkpoint.writing(name))
+        half.backing.close()
+        complete(half.backing.store.file_set.deleting())
+        assert (
+            len(
+                finish(opening_checkpoint(half.backing.another(), name))
+                .database.item_at(0)[1]
+                .rows(0, 999)[0]
+            )
+            == 100
+        )
 
 
 def test_a_flush_restarts_the_copy():

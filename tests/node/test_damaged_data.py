@@ -228,3 +228,30 @@ def test_records_since_the_checkpoint_are_rebuilt_from_the_log(server: ServerPro
     overwrite(server, b"<recent>", b"<RECENT>")
     server.wait(lambda: server.ask(b"GET recent") == b"$8\r\n<recent>\r\n")
     assert "rebuilding it from its other files" in server.log_text()
+
+
+@pytest.mark.parametrize("write", ["LPOP queue", "LREM queue 0 none", "EVAL"])
+def test_a_damaged_page_costs_only_its_collection(server: ServerProcess, write: str) -> None:
+    jobs = [b"<job %d>" % number for number in range(20_000)]
+    with Client(server.port) as client:
+        assert client.pipeline(("RPUSH", "queue", *jobs), "SAVE") == [len(jobs), b"OK"]
+    restart_damaged(server, b"<job 0>" if write.startswith("LPOP") else b"<job 9000>")
+    with Client(server.port) as client:
+        script = ("EVAL", "return redis.call('LSET', KEYS[1], 9000, 'x')", 1, "queue")
+        reply = client.pipeline(script if write == "EVAL" else write)[0]
+        assert "The value of key 'queue' is lost" in str(reply)
+        assert is_lost(client.call("RPUSH", "queue", "x"), "queue")
+        server.wait(lambda: "the value of key 'queue' is lost" in server.log_text())
+        assert client.pipeline("GET other", "DEL queue", "SAVE") == [b"intact", 1, b"OK"]
+        server.wait(lambda: not has_alarm(client))
+
+
+def test_a_long_reply_that_meets_a_damaged_page_ends_with_errors(server: ServerProcess) -> None:
+    jobs = [b"<job %d>" % number for number in range(30_000)]
+    with Client(server.port) as client:
+        client.pipeline(("RPUSH", "queue", *jobs), "SAVE")
+    restart_damaged(server, b"<job 9000>")
+    with Client(server.port) as client:
+        items, other = client.pipeline("LRANGE queue 0 -1", "GET other")
+    assert items[:5_000] == jobs[:5_000]
+    assert (len(items), is_lost(items[-1], "queue"), other) == (len(jobs), True, b"intact")

@@ -54,11 +54,30 @@ BUGS = [
         "keyspace/cache/cache.py",
         [
             (
-                "        self._write_if_pending(cached)\n",
-                "        if self.pending_count and cached.dirty_in:\n            return\n",
+                "        self._write_if_pending(cached)\n        if cached.dirty_in == CLEAN:",
+                "        if self.pending_count and cached.dirty_in:\n            return\n"
+                "        if cached.dirty_in == CLEAN:",
             )
         ],
         test=POWER_LOSS,
+    ),
+    PlantedBug(
+        "pages: a leaf is freed while it has items",
+        "keyspace/paged/tree.py",
+        [("            if high - low == count:", "            if high - low >= count - 1 > 0:")],
+        test="tests/storage/test_paged.py::test_random_calls",
+    ),
+    PlantedBug(
+        "pages: a checkpoint misses a changed page",
+        "keyspace/cache/subtables.py",
+        [("        if cached.dirty_in != self.epoch:", "        if False:")],
+        test="tests/storage/test_paged.py::test_random_calls",
+    ),
+    PlantedBug(
+        "pages: compaction deletes the records of a new copy",
+        "storage/store.py",
+        [("            self.compacted_tables.append(table)", "            pass")],
+        test="tests/storage/test_paged.py::test_a_copy_that_is_made_during_a_compaction_keeps_its_records",
     ),
     PlantedBug(
         "storage: manifest before its records are synced",

@@ -45,9 +45,13 @@ class Pair:
     def reopen(self) -> None:
         self.stored.save_all()
         self.stored.restart()
+        self.use_stored()
+        self.compare()
+
+    def use_stored(self) -> None:
+        """Go on with the keyspace that a restart has opened."""
         self.stored.keyspace.context.read_picks = self._model.keyspace.context.read_picks
         self._ours.keyspace = self.stored.keyspace
-        self.compare()
 
     def compare(self) -> None:
         assert state_digest(self.stored.keyspace) == state_digest(self._model.keyspace)

@@ -105,3 +105,73 @@ def test_random_calls(kind: str, seed: int, cache_bytes: int, page_limits) -> No
     assert all(view.dump() == dump for view, dump in views)
     views.clear()
     pair.finish()
+
+
+def numbered(pair: Pair, line: str, count: int) -> None:
+    for number in range(1, count + 1):
+        pair.run(line.format(n=number, long="x" * 300))
+
+
+def test_a_copy_that_is_made_during_a_compaction_keeps_its_records() -> None:
+    for steps in range(0, 12, 2):
+        pair = Pair(page_limits=(4, 64))
+        numbered(pair, "HSET a f{n} {long}", 30)
+        numbered(pair, "HSET a f{n}1 new; SET s {long}", 20)
+        pair.stored.compact(steps)
+        pair.run("COPY a b; DEL a")
+        pair.stored.compact()
+        pair.finish()
+
+
+@pytest.mark.parametrize(
+    ("fill", "probe"),
+    [
+        ("RPUSH a {long}{n}", "LPOP a"),
+        ("XADD a {n}-1 f {long}", "XRANGE a - + COUNT 1"),
+        ("ZADD a {n} {long}{n}", "ZPOPMIN a"),
+        ("HSET a {n} {long}", "HGET a 7"),
+        ("HSETEX h{n} EX 99 FIELDS 1 f {long}", "HTTL h7 FIELDS 1 f"),
+    ],
+)
+def test_a_restart_and_the_next_save_leave_the_elements_on_disk(fill: str, probe: str) -> None:
+    pair, size = Pair(cache_bytes=20_000, page_limits=(100, 512)), 600 * 300
+    numbered(pair, fill, 600)
+    stored = pair.stored
+    stored.save_all()
+    stored.restart_unchecked()
+    pair.use_stored()
+    assert stored.disk.read_bytes < size // 2  # mostly the counters of WATCH, and the index
+    written = stored.store.records.appended_bytes
+    pair.run(probe)
+    stored.save_all()
+    assert stored.store.records.appended_bytes - written < size // 10
+    assert stored.keyspace.database.pinned_bytes() == 0
+    assert stored.keyspace.used_bytes() > size
+    pair.finish()
+
+
+def test_a_medium_collection_gets_pages_only_when_it_is_loaded_twice() -> None:
+    pair = Pair()
+    pair.run("SADD a " + " ".join(map(str, range(600))))
+    for line in ("TTL a", "SCARD a", "TTL a", "SISMEMBER a 1"):
+        pair.run(line)
+        assert not pair.stored.keyspace.backing.subtables.by_number
+    pair.run("SISMEMBER a 1")
+    assert pair.stored.keyspace.database.get_cached(b"a").is_paged()
+    pair.finish()
+
+
+def test_a_scan_of_a_long_list_stays_near_the_limit_of_the_cache() -> None:
+    pair = Pair(cache_bytes=8_000, page_limits=(4, 64))
+    pair.call([b"RPUSH", b"a", *[b"%d" % (number % 9) for number in range(3_000)]])
+    pair.run("EXISTS a; LREM a 0 5")
+    assert pair.stored.budget.used_bytes < 40_000
+    pair.finish()
+
+
+def test_ids_below_those_of_an_emptied_node_are_found_as_in_memory() -> None:
+    pair = Pair(page_limits=(0, 64))
+    pair.run("XADD a 9000-1 f v; XADD a 9001-1 f v; XDEL a 9001-1; XTRIM a MINID 9001; XSETID a 1")
+    numbered(pair, "XADD a {n}1-1 f {long}", 60)
+    numbered(pair, "XRANGE a {n}0 + COUNT 2; XDEL a {n}11-1", 60)
+    pair.finish()
