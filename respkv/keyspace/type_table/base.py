@@ -55,6 +55,10 @@ class DataType:
         """Return the content of an unpacked value, without the parts that have expired."""
         raise NotImplementedError
 
+    def content_in_parts(self, value: Any, /) -> Any:
+        """Return a content for `building_commands` alone, which may read a paged value lazily."""
+        return self.content_of(value.unpacked(), 0)
+
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         """Estimate the memory of the value that `read_rdb` would read, without unpacking it."""
         return estimate_memory(reader, kind)

@@ -35,7 +35,7 @@ from respkv.keyspace.types.list import List
 from respkv.keyspace.types.list import loading as loading_list
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.set import loading as loading_set
-from respkv.keyspace.types.values import StringValue
+from respkv.keyspace.types.values import Container, StringValue
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset import loading as loading_zset
 
@@ -93,8 +93,22 @@ class _Collection(DataType):
         return (self.add_command, key, *self.arguments(content)) if type(content) is list else None
 
     def building_commands(self, key: bytes, content: Any, dump: Dump) -> Iterator[Command]:
-        for piece in _pieces(self.arguments(content), self.width):
-            yield self.add_command, key, *piece
+        for part in self._parts(content) if isinstance(content, Container) else [content]:
+            for piece in _pieces(self.arguments(part), self.width):
+                yield self.add_command, key, *piece
+
+    def content_in_parts(self, value: Any) -> Any:
+        has_deadlines = isinstance(value, Hash) and value.deadlines is not None
+        return super().content_in_parts(value) if has_deadlines else value
+
+    def _parts(self, value: Container) -> Iterator[list[Any]]:
+        step = value.part_items()
+        for start in range(0, len(value), step):
+            yield self.content_between(value, start, min(start + step, len(value)))
+
+    def content_between(self, value: Any, start: int, end: int, /) -> list[Any]:
+        """Return the content of the elements at some positions."""
+        raise NotImplementedError
 
 
 class ListType(_Collection):
@@ -115,6 +129,9 @@ class ListType(_Collection):
 
     def content_of(self, value: List, now_ms: int) -> list[bytes]:
         return value.all()
+
+    def content_between(self, value: List, start: int, end: int) -> list[bytes]:
+        return value.between(start, end)
 
     def digest(self, digest: int, value: List) -> int:
         for item in chain.from_iterable(value.parts()):
@@ -143,7 +160,10 @@ class SetType(_Collection):
         return set_
 
     def content_of(self, value: Set, now_ms: int) -> list[bytes]:
-        return value.members.items
+        return value.all()
+
+    def content_between(self, value: Set, start: int, end: int) -> list[bytes]:
+        return value.rows(start, end)[0]
 
     def digest(self, digest: int, value: Set) -> int:
         for member in value.members.items:
@@ -185,7 +205,10 @@ class ZSetType(_Collection):
         return zset
 
     def content_of(self, value: ZSet, now_ms: int) -> Scored:
-        return list(zip(value.members.items, value.scores, strict=True))
+        return self.content_between(value, 0, len(value))
+
+    def content_between(self, value: ZSet, start: int, end: int) -> Scored:
+        return list(zip(*value.rows(start, end), strict=True))
 
     def digest(self, digest: int, value: ZSet) -> int:
         for member, score in zip(value.members.items, value.scores, strict=True):
@@ -249,9 +272,12 @@ class HashType(_Collection):
                     live.items += (value.fields.items[at], value.values[at])
                     live.deadlines.append(deadline_ms)
             return live.simplified()
-        items = value.fields.items * 2
-        items[::2] = value.fields.items
-        items[1::2] = value.values
+        return self.content_between(value, 0, len(value))
+
+    def content_between(self, value: Hash, start: int, end: int) -> list[bytes]:
+        fields, values = value.rows(start, end)
+        items = fields * 2
+        items[::2], items[1::2] = fields, values
         return items
 
     def needed_version(self, content: Fields) -> int:

@@ -16,7 +16,7 @@ from respkv.keyspace.type_table.base import (
     mixed,
 )
 from respkv.keyspace.type_table.basic import fields_as_json
-from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Stream, loading
+from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Entry, Stream, loading
 from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
 
 
@@ -88,7 +88,7 @@ class StreamType(DataType):
         content.shift_times(by_ms)
 
     def digest(self, digest: int, value: Stream) -> int:
-        for entry_id, items in value.range(0, MAX_ID, len(value)):
+        for entry_id, items in _entries(value):
             for item in (b"%d.%d" % divmod(entry_id, 1 << 64), *items):
                 digest = mixed(digest, item)
         return digest
@@ -98,7 +98,7 @@ class StreamType(DataType):
         groups = NeutralStream()
         groups.groups, groups.producers = stream.groups, stream.producers
         yield b"RESTORE", key, 0, dump(("stream", groups))
-        for entry_id, items in stream.entries.range(0, MAX_ID, len(stream.entries)):
+        for entry_id, items in _entries(stream.entries):
             yield b"XADD", key, _id_text(entry_id), *items
         counters = b"ENTRIESADDED", stream.entries_added, b"MAXDELETEDID"
         yield b"XSETID", key, _id_text(stream.last_id), *counters, _id_text(stream.max_deleted_id)
@@ -119,6 +119,13 @@ class StreamType(DataType):
 
     def as_json(self, items: list[Any], text: Text) -> Any:
         return [{"id": at.decode(), "fields": fields_as_json(fields, text)} for at, fields in items]
+
+
+def _entries(stream: Stream) -> Iterator[Entry]:
+    start = 0
+    while some := stream.range(start, MAX_ID, stream.part_items()):
+        yield from some
+        start = some[-1][0] + 1
 
 
 def _id_text(entry_id: int) -> bytes:
