@@ -119,7 +119,9 @@ def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
     with Client(server.port) as client:
         if int(client.call(work.length, KEY)) < size:
             raise RuntimeError(f"{build.name} has lost elements in a restart")
-    for source in ("the page cache", "the device") if work.consume else ():
+    if work.consume is None:
+        return
+    for source in ("the page cache", "the device"):
         if source == "the device":
             evict_files(server.directory)
         began, read = time.perf_counter(), server.device_read_bytes()

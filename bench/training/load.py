@@ -142,6 +142,40 @@ def run_beyond_cache(client: Client, keys: int) -> None:
         send(client, ["SAVE"])
 
 
+def run_backlogs(client: Client, jobs: int) -> None:
+    """Fill and drain a paged collection of each type."""
+    rng = Random(0)
+    send(client, ["XGROUP CREATE backlog:x g 0 MKSTREAM"])
+    for lines in (
+        (
+            *("LPUSH backlog:l @%", "XADD backlog:x * f %", "ZADD backlog:z # @%"),
+            *("HSET backlog:h @ %", "SADD backlog:s @%", "HSETEX backlog:t EX 9# FIELDS 1 @ %"),
+        ),
+        (
+            *("XREADGROUP GROUP g c COUNT 1 STREAMS backlog:x >", "ZINCRBY backlog:z # @%"),
+            *("HSET backlog:h @ #", "HGET backlog:h @", "SISMEMBER backlog:s @%"),
+            *("ZRANK backlog:z @%", "ZRANGE backlog:z # +inf BYSCORE LIMIT 0 3"),
+        ),
+        (
+            *(
+                "RPOP backlog:l",
+                "XAUTOCLAIM backlog:x g d 0 0 COUNT 1",
+                "XTRIM backlog:x MAXLEN ~ #",
+            ),
+            *("ZPOPMIN backlog:z", "HDEL backlog:h @", "SPOP backlog:s", "HDEL backlog:t @"),
+        ),
+    ):
+        numbers = rng.sample(range(jobs), jobs)
+        for first in range(0, jobs, PIPELINE):
+            unit = [
+                line.replace("@", str(number)).replace("#", str(rng.randrange(jobs, 9 * jobs)))
+                for line in lines
+                for number in numbers[first : first + PIPELINE]
+            ]
+            _exchange([(client, [line.replace("%", "x" * 200).encode().split() for line in unit])])
+        send(client, ["SAVE"])
+
+
 def _key(unit: Unit) -> bytes:
     argv = next((argv for argv in unit if len(argv) > 1), [b"", b""])
     return argv[{b"EVAL": 3, b"RESPKV.ONCE": 4}.get(argv[0], 1)]

@@ -29,13 +29,17 @@ def train(repeats: int) -> None:
             for mode in (_standalone, _replicated, _cluster):
                 mode(Path(scratch, policy + mode.__name__), policy, UNITS * repeats)
         with (
-            respkv.Server(dir=Path(scratch, "data"), appendfsync="everysec") as server,
+            respkv.Server(
+                dir=Path(scratch, "data"), appendfsync="everysec", enable_debug_command="yes"
+            ) as server,
             _connect(server.port) as client,
         ):
             load.run_every_command(client, size=10, repeats=10 * repeats)
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
             load.send(client, ["CONFIG SET cache-memory 1mb"])
             load.run_beyond_cache(client, keys=2_000 * repeats)
+            load.send(client, ["DEBUG PAGE-LIMITS 256 4096"])
+            load.run_backlogs(client, jobs=2_500 * repeats)
         _with_feed_and_eviction(Path(scratch, "always_standalone"), UNITS * repeats // 2)
         if shutil.which("openssl"):
             _tls(Path(scratch), UNITS * repeats // 2)

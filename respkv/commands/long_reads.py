@@ -59,7 +59,7 @@ def reply_of_all(values: list[Container], build: Callable[[list[Rows]], Reply]) 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
     """Return steps whose result is the present rows. Their lists are added to `held`."""
     if is_long_read(value, end - start):
-        return _gathering(value.view(), start, end, held, read)
+        return _collecting(value.view(), start, end, held, read)
     return at_once(read(value, start, end))
 
 
@@ -69,7 +69,7 @@ def at_once(rows: Rows) -> Steps[Rows]:
     return rows
 
 
-def _gathering(view: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
+def _collecting(view: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
     members, others = read(view, start, start)
     held += [members, others] if isinstance(others, list) else [members]
     step = view.part_items()

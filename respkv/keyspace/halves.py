@@ -91,8 +91,6 @@ class Halves:
         self.lower = lower
         self.upper = upper
         self.first_upper_slot: int = layout.slots[-1].start
-        if (store := source.registry.store) is not None:
-            store.prepare_sharing([at for half in self._halves() if (at := half.backing.store)])
         self._end = source.size()
         self._large: dict[bytes, Half] = {}  # keys with a placeholder, until `move_large_values`
 

@@ -149,10 +149,11 @@ class Host(Runtime):
         self._ready_clients: list[Client] = []
         self.storage = NodeStorage(self.disk, DIRECTORY)
         self.storage.volume.file_bytes_min, self.storage.volume.buffer_bytes = 2 << 10, 256
-        self.cache_bytes = CACHE_BYTES[self.rng.below(len(CACHE_BYTES))]
+        pages, cache = divmod(self.rng.below(len(PAGE_LIMITS) * len(CACHE_BYTES)), len(CACHE_BYTES))
+        self.cache_bytes = CACHE_BYTES[cache]
         self.storage.trim_cache(self.cache_bytes)
         budget = self.storage.budget
-        budget.paged_elements, budget.page_bytes = PAGE_LIMITS[self.rng.below(len(PAGE_LIMITS))]
+        budget.paged_elements, budget.page_bytes = PAGE_LIMITS[pages]
         host: Any = self  # implements the parts of `NodeRuntime` that the node uses
         self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()

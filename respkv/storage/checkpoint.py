@@ -36,6 +36,7 @@ class Checkpoint:
         self._store = store
         # A table that has been saved stays in all checkpoints, as its arrays continue their deltas.
         self._tables = {at: each for at, each in tables.items() if each.count or each.rows.number}
+        assert all([table.has_seed(store.seed) for table in self._tables.values()])
         self._counts = {table: table.count for table in self._tables.values()}
         arrays = [words for table in self._tables.values() for words in table.arrays()]
         index_bytes = sum(store.indexes.values()) + sum([each.delta_bytes() for each in arrays])

@@ -55,7 +55,7 @@ class Store:
             self.compacted_tables.append(table)
 
     def prepare_sharing(self, others: "list[Store]") -> None:
-        """Let new stores call `share_files` later: they get this seed, and slots of their own."""
+        """Let stores without tables call `share_files` later: they get this seed, and other slots."""
         self.records.neighbours = [other.records.files for other in others]
         for other in others:
             other.seed, other.records.neighbours = self.seed, [self.records.files]

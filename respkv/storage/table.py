@@ -238,6 +238,10 @@ class Table:
             position = self._with_hash(hashed, self.rows.get(ROW_WORDS * position + NEXT))
         return found
 
+    def has_seed(self, seed: int) -> bool:
+        """Return whether keys are hashed with this seed."""
+        return self._seed == seed & _SEED_MASK
+
     def is_flagged(self, position: int) -> bool:
         """Return whether a position's record was written as `flagged`."""
         return self.rows.get(ROW_WORDS * position + HASH) & FLAGGED != 0

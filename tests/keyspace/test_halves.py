@@ -107,22 +107,19 @@ def test_both_halves_save_and_open_their_paged_values(seed):
     replicas.apply("RESPKV.FEED ON __feed__ 500")
     for number in range(200):
         replicas.apply(f"ZADD {'ab'[number % 2]} {number % 7} member{number}")
+    replicas.apply("MSET {a}:string value {b}:string value")
     replicas.apply("RESPKV.SPLIT BEGIN 1 2")
     for half in (replicas.finish()[2], replicas.replicas[2]):
-        assert half.database.get(half.database.key_at(0)).is_paged()
+        key = b"a" if half.split.partition else b"b"
+        assert half.database.get(key).is_paged()
         name = f"checkpoint-{half.split.partition}"
         with closing(KeyspaceCheckpoint(half)) as checkpoint:
             complete(checkpoint.writing(name))
         half.backing.close()
         complete(half.backing.store.file_set.deleting())
-        assert (
-            len(
-                finish(opening_checkpoint(half.backing.another(), name))
-                .database.item_at(0)[1]
-                .rows(0, 999)[0]
-            )
-            == 100
-        )
+        opened = finish(opening_checkpoint(half.backing.another(), name))
+        assert len(opened.lookup(key).rows(0, 999)[0]) == 100
+        assert opened.lookup(b"{%b}:string" % key) == b"value"
 
 
 def test_a_flush_restarts_the_copy():

@@ -83,8 +83,7 @@ def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:
         part = list_.part(start, end)
         assert list_.between(start, end) == plain[start:end]
         assert part.payload_bytes == sum(map(len, plain[start:end]))
-        assert [item for some in iter(part.pop_part, []) for item in some] == plain[start:end]
-        assert part.memory_bytes() == List().memory_bytes()
+        assert part.all() == plain[start:end]
         left, skip, limit = rng.random() < 0.5, rng.randrange(3), rng.randrange(3)
         found = positions_of(plain, plain[index], left, end)[skip:][: limit or None]
         assert list_.find(plain[index], left, skip, limit, end) == found

@@ -15,7 +15,7 @@ from tests.storage.stored_keyspace import StoredKeyspace
 
 NOW_MS = 1_798_000_000_000
 CACHE_BYTES = 100_000
-ELEMENTS = 600  # enough to be pinned
+ELEMENTS = 600  # enough for pages, if it is loaded twice
 RECORD_BYTES = 40_000  # at most
 HEAD_BYTES = 1_500  # a head is read by the probe, and perhaps again
 VALUE_BYTES = 1_500_000  # of memory, to load a value and to work on it
@@ -177,13 +177,14 @@ def test_types_and_sizes_come_from_the_heads(data: ColdData) -> None:
     assert data.stored.keyspace.database.cached_keys() == 0
 
 
-def test_a_collection_is_pinned_only_when_it_is_loaded_again(data: ColdData) -> None:
-    database, pinned = data.stored.keyspace.database, []
+def test_a_collection_gets_pages_only_when_it_is_loaded_again(data: ColdData) -> None:
+    database, paged = data.stored.keyspace.database, []
     for _ in range(2):
         for copy in range(COPIES):
             assert data.call(split(f"ZSCORE z:{copy} none")) == b"$-1\r\n"
-        pinned.append(database.pinned_bytes())
-    assert pinned[0] == 0 < pinned[1]
+        paged.append(len(database.cache.paged()))
+    assert paged[0] == 0 < paged[1]
+    assert database.pinned_bytes() == 0
 
 
 @pytest.mark.parametrize(

@@ -38,8 +38,11 @@ def begin_split(keyspace: Keyspace, layout: Layout) -> None:
     """Start the split that creates the last partition of `layout`."""
     if keyspace.split.halves is None and keyspace.split.partitions < layout.count:
         backing = keyspace.node.services.child_backing(layout.count - 1)
-        lower, upper = Half(keyspace.backing.another()), None if backing is None else Half(backing)
-        keyspace.split.halves = Halves(keyspace.databases[0], layout, lower, upper)
+        own = keyspace.backing.another()
+        if (store := keyspace.backing.store) is not None:
+            store.prepare_sharing([at.store for at in (own, backing) if at and at.store])
+        upper = None if backing is None else Half(backing)
+        keyspace.split.halves = Halves(keyspace.databases[0], layout, Half(own), upper)
         keyspace.touched = set()
 
 

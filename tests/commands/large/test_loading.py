@@ -23,7 +23,7 @@ from respkv.steps import finish
 from tests.commands.large.test_checkpoints import keyspace, save  # noqa: F401
 from tests.keyspace.test_shared_strings import MIB, run
 
-COUNT = 17_000  # just enough for an attachment
+COUNT = 17_000  # just enough for pages
 NAMES = [b"%06d" % number for number in range(COUNT)]
 
 

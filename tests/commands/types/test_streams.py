@@ -467,8 +467,8 @@ def test_range_reads_do_not_scan_the_stream() -> None:
     stream = Stream()
     for number in range(1, 50_001):
         stream.append(number << 64, [b"a", b"b"])
-    for node in stream.nodes[:200] + stream.nodes[202:]:
-        node.data.clear()  # reading an entry of this node would fail
+    for at in {*range(stream.nodes.count)} - {200, 201}:
+        stream.nodes.at(at).data.clear()  # reading an entry of this node would fail
     found = stream.range(20_051 << 64, (1 << 128) - 1, 100)
     assert [entry_id >> 64 for entry_id, _ in found] == list(range(20_051, 20_151))
     found = stream.reverse_range(0, 20_150 << 64, 100)

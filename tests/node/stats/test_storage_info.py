@@ -60,9 +60,10 @@ def test_a_write_to_an_uncached_key_is_no_hit(client):
     assert client.info()["cache_hit_rate"] < 0.25
 
 
-def test_a_large_collection_is_pinned(client):
-    assert client.info()["cache_pinned_bytes"] == 0
-    client.hset("hash", mapping=dict.fromkeys(range(KEYS), VALUE))
+def test_a_long_string_is_pinned_and_a_large_collection_is_not(client):
+    client.hset("hash", mapping=dict.fromkeys(range(5 * KEYS), VALUE))
+    wait_until(lambda: client.info()["cache_bytes"] + client.info()["cache_pinned_bytes"] < 200_000)
+    client.set("string", VALUE * 5 * KEYS)
     wait_until(lambda: client.info("storage")["cache_pinned_bytes"] > DATA_BYTES)
 
 
