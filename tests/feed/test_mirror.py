@@ -53,7 +53,8 @@ class MirroredKeyspace:
                 resolve_logged(argv).handler(keyspace, argv)
             keyspace.context.applying = True
             serve_ready(keyspace)
-        assert self.keyspace.feed.dump() == self._unpacked.feed.dump(), argv
+        feeds = self.keyspace.feed, self._unpacked.feed
+        assert len({each.dump_head() + each.stream.dump() for each in feeds}) == 1, argv
 
     def check(self, cause):
         """Update the mirror from the new events, and compare it; return whether there were any."""

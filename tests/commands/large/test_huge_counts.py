@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.clock import SeededRng
-from respkv.commands.common.random_picks import pick, picks
+from respkv.commands.common.random_picks import pick, picks_from
+from respkv.keyspace.types.zset import zset_of
 from respkv.steps import finish
 from respkv.wire.reply import Pairs, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -30,10 +31,10 @@ def test_incremental_picks_equal_picks_without_yielding(
     seed: int, count: int, with_values: bool
 ) -> None:
     """A script may store its picks, so every version must pick the same elements."""
-    items, values = NUMBERS.copy(), [float(number) for number in range(COUNT)]
-    reply: Any = picks(SeededRng(seed), count, items, values if with_values else None)
+    zset = zset_of(NUMBERS.copy(), [float(number) for number in range(COUNT)])
+    reply: Any = picks_from(SeededRng(seed), count, zset, with_values)
     assert isinstance(reply, SteppedReply)
-    items.reverse()  # the picks must reflect the items at the time of the call
+    zset.remove_slice(0, 100)  # the picks must reflect the items at the time of the call
     found: Any = finish(reply.steps)
     expected = pick(SeededRng(seed), COUNT, count)
     if with_values:
