@@ -70,11 +70,12 @@ class Work:
     write: Callable[[int, int], Argv]
     length: bytes
     consume: Argv | None = None
+    consumed: int = 1  # jobs, by one call
 
 
 WORKS = {
     "list of 1 KB jobs": Work(partial(_variadic, _push), _push, b"LLEN", [b"RPOP", KEY]),
-    "stream, half pending": Work(_stream_batch, _add_entry, b"XLEN", _read_group(1)),
+    "stream, half pending": Work(_stream_batch, _add_entry, b"XLEN", _read_group(100), 100),
     "delayed jobs": Work(partial(_variadic, _schedule), _schedule, b"ZCARD", [b"ZPOPMIN", KEY]),
     "hash": Work(partial(_variadic, _set_field), _set_field, b"HLEN"),
 }
@@ -125,7 +126,7 @@ def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
         if source == "the device":
             evict_files(server.directory)
         began, read = time.perf_counter(), server.device_read_bytes()
-        _send(server, _pipelines([work.consume] * count))
+        _send(server, _pipelines([work.consume] * (count // work.consumed)))
         add(f"jobs taken from {source}", count / (time.perf_counter() - began), "ops/s")
         add(f"device reads, from {source}", (server.device_read_bytes() - read) / count, "bytes")
 
