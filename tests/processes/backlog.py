@@ -21,7 +21,7 @@ from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 
 JOB_BYTES = 1_000
-PER_BATCH = MB // JOB_BYTES
+PER_BATCH = 1_000  # one megabyte
 SECONDS_MAX = 1_800
 
 
@@ -90,8 +90,8 @@ class Run:
         began = time.monotonic()
         with peak_of(sample, 0.2) as peak:
             yield
-        self.peaks_mb[name] = peak.value // MB
-        print(f"{name}: {time.monotonic() - began:.0f} s, {peak.value // MB} MB", flush=True)
+        self.peaks_mb[name] = round(peak.value / MB)
+        print(f"{name}: {time.monotonic() - began:.0f} s, {round(peak.value / MB)} MB", flush=True)
 
     def send(self, commands):
         """Return the replies of the key's leader; repeat the commands if none of them has run."""
