@@ -114,12 +114,14 @@ class Served(Server):
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")
     ) -> None:
         path = directory / "respkv.sock"
+        has_pages = HAS_NO_CACHE and program[0] == "respkv"
+        options = ("--enable-debug-command", "yes", *options) if has_pages else options
         self._process = ServerProcess(
             directory / "data", "--unixsocket", str(path), *options, program=program
         )
         self._process.start()
         super().__init__(path)
-        if HAS_NO_CACHE and program[0] == "respkv":
+        if has_pages:
             assert self._process.ask(b"DEBUG PAGE-LIMITS %d %d" % PAGE_LIMITS) == b"+OK\r\n"
 
     def close(self) -> None:

@@ -1,6 +1,6 @@
 """Takes one queue that exceeds the cache through a catch-up, a failover, a backup and a split.
 
-python -m tests backlog list|stream [--megabytes 10000] [--limit-mb 400]
+python -m tests backlog list|stream [--megabytes 10000] [--job-bytes 1000] [--limit-mb 400]
 
 It prints the peak memory of the largest process in each phase, and fails if one exceeds the limit or
 a job is missing. It needs five times the size of the jobs on disk, in TMPDIR.
@@ -20,21 +20,16 @@ from tests.harness.client import NOT_RUN, Client
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 
-JOB_BYTES = 1_000
-PER_BATCH = 1_000  # one megabyte
+BATCH_BYTES = 1_000_000
 SECONDS_MAX = 1_800
-
-
-def job(number):
-    return b"%016d" % number + b"x" * (JOB_BYTES - 16)
 
 
 class ListQueue:
     def create(self):
         return [[b"DEL", b"q"]]
 
-    def add(self, numbers):
-        return [[b"RPUSH", b"q", *map(job, numbers)]]
+    def add(self, jobs):
+        return [[b"RPUSH", b"q", *jobs]]
 
     def take(self, count):
         return [b"LPOP", b"q", b"%d" % count]
@@ -49,8 +44,8 @@ class StreamQueue:
     def create(self):
         return [b"XGROUP CREATE q g 0 MKSTREAM".split()]
 
-    def add(self, numbers):
-        return [[b"XADD", b"q", b"*", b"job", job(number)] for number in numbers]
+    def add(self, jobs):
+        return [[b"XADD", b"q", b"*", b"job", job] for job in jobs]
 
     def take(self, count):
         return (b"XREADGROUP GROUP g c COUNT %d STREAMS q >" % count).split()
@@ -75,7 +70,8 @@ def largest_process(pids):
 
 
 class Run:
-    def __init__(self, group, queue, directory):
+    def __init__(self, group, queue, directory, job_bytes):
+        self.padding, self.per_batch = b"x" * (job_bytes - 16), BATCH_BYTES // job_bytes
         self.group, self.queue, self.directory = group, queue, directory
         self.tools = []
         self.added = self.taken = 0
@@ -109,15 +105,18 @@ class Run:
         assert not errors, errors[0]
         return replies
 
+    def jobs(self, first, count):
+        return [b"%016d" % number + self.padding for number in range(first, first + count)]
+
     def add(self, batches):
         for _ in range(batches):
-            self.send(self.queue.add(range(self.added, self.added + PER_BATCH)))
-            self.added += PER_BATCH
+            self.send(self.queue.add(self.jobs(self.added, self.per_batch)))
+            self.added += self.per_batch
 
     def take(self):
         """Take the next jobs, check them, and return whether there were any."""
-        jobs = self.queue.jobs_in(self.send([self.queue.take(PER_BATCH)])[0])
-        assert jobs == list(map(job, range(self.taken, self.taken + len(jobs)))), self.taken
+        jobs = self.queue.jobs_in(self.send([self.queue.take(self.per_batch)])[0])
+        assert jobs == self.jobs(self.taken, len(jobs)), self.taken
         self.taken += len(jobs)
         return bool(jobs)
 
@@ -172,10 +171,10 @@ class Run:
         assert group.errors_logged() == []
 
 
-def run_backlog(directory, kind, megabytes, *options):
+def run_backlog(directory, kind, megabytes, job_bytes, *options):
     """Return the memory of the largest process in each phase, in MB."""
     with LocalReplicated(directory, *options) as group:
-        run = Run(group, QUEUES[kind], directory)
+        run = Run(group, QUEUES[kind], directory, job_bytes)
         run.run(megabytes)
         return run.peaks_mb
 
@@ -184,8 +183,11 @@ def main():
     parser = argparse.ArgumentParser(description="One queue that exceeds the cache.")
     parser.add_argument("kind", choices=QUEUES)
     parser.add_argument("--megabytes", type=int, default=10_000)
+    parser.add_argument("--job-bytes", type=int, default=1_000)
     parser.add_argument("--limit-mb", type=int, default=400)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        peaks = run_backlog(Path(directory), arguments.kind, arguments.megabytes)
+        peaks = run_backlog(
+            Path(directory), arguments.kind, arguments.megabytes, arguments.job_bytes
+        )
     return 1 if max(peaks.values()) > arguments.limit_mb else 0

@@ -10,5 +10,5 @@ MEGABYTES = 160
 
 @pytest.mark.parametrize("kind", QUEUES)
 def test_no_process_is_as_large_as_the_backlog(tmp_path, kind):
-    peaks = run_backlog(tmp_path, kind, MEGABYTES, "--cache-memory", "4mb")
+    peaks = run_backlog(tmp_path, kind, MEGABYTES, 20_000, "--cache-memory", "4mb")
     assert max(peaks.values()) < MEGABYTES, peaks

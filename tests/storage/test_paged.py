@@ -6,7 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from respkv.commands.streams.pending import xpending
 from respkv.keyspace.types.values import Container
+from respkv.wire.reply import SteppedReply
 from tests.commands.comparison import EXAMPLES
 from tests.storage.pair import Pair
 
@@ -175,3 +177,16 @@ def test_ids_below_those_of_an_emptied_node_are_found_as_in_memory() -> None:
     numbered(pair, "XADD a {n}1-1 f {long}", 60)
     numbered(pair, "XRANGE a {n}0 + COUNT 2; XDEL a {n}11-1", 60)
     pair.finish()
+
+
+def test_a_search_for_idle_entries_in_a_long_pending_list_takes_steps() -> None:
+    pair = Pair(cache_bytes=1 << 20, page_limits=(100, 512))
+    pair.run("XGROUP CREATE a g 0 MKSTREAM")
+    numbered(pair, "XADD a {n}-1 f v", 2_200)
+    pair.run("XREADGROUP GROUP g c STREAMS a >; XCLAIM a g c 0 2150-1 IDLE 900000")
+    pair.run("XNACK a g FAIL IDS 1 2160-1")
+    pair.run("XPENDING a g IDLE 800000 - + 5; XPENDING a g IDLE 800000 - + 5 c")
+    reply = xpending(pair.stored.keyspace, b"XPENDING a g IDLE 800000 - + 5".split())
+    assert isinstance(reply, SteppedReply)
+    pair.run("DEL a")
+    assert [entry[0] for entry in reply.finish()] == [b"2150-1", b"2160-1"]

@@ -1,7 +1,7 @@
 """The pending entries list (PEL) of a consumer group: XPENDING, XCLAIM and XAUTOCLAIM."""
 
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
@@ -12,11 +12,13 @@ from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup,
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
-from respkv.wire.reply import NULL_ARRAY, Reply
+from respkv.steps import Steps, finish
+from respkv.wire.reply import NULL_ARRAY, Reply, SteppedReply
 
 ATTEMPTS_PER_CLAIM: Final = 10  # pending entries that XAUTOCLAIM scans per unit of COUNT
 AUTOCLAIM_MAX: Final = INT64_MAX // 16
 BATCH_IDS: Final = 128
+BATCHES_AT_ONCE: Final = 16  # XPENDING goes on in steps, if the entries are paged
 
 
 @command(arity=-3, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -33,31 +35,51 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
         at = 5
     count = parse_int64(argv[at + 2])
     start, end = parse_start(argv[at]), parse_end(argv[at + 1])
-    group = stream_and_group(keyspace, argv)[1]
-    pending = group.pending
-    if at + 3 < len(argv):
-        consumer = group.consumers.get(argv[at + 3])
-        if consumer is None:
-            return []
-        pending = consumer.pending
-    found: list[Reply] = []
-    now_ms = keyspace.context.leader_ms
-    while len(found) < count and start <= end:
-        ids = pending.not_below(start, BATCH_IDS)
+    stream, group = stream_and_group(keyspace, argv)
+    name = argv[at + 3] if at + 3 < len(argv) else None
+    if name is not None and name not in group.consumers:
+        return []
+    scan = _PendingScan(name, start, end, count, keyspace.context.leader_ms, min_idle_ms)
+    for _ in range(BATCHES_AT_ONCE):
+        if not scan.advance(group):
+            return scan.found
+    if not group.subtables():
+        return finish(scan.steps(group))
+    return SteppedReply(scan.steps(cast(Stream, stream.view()).groups[group.name]), [])
+
+
+class _PendingScan:
+    """The extended form of XPENDING. With IDLE, it may pass any number of entries."""
+
+    def __init__(
+        self, name: bytes | None, start: int, end: int, count: int, now_ms: int, min_idle_ms: int
+    ) -> None:
+        self.found: list[Reply] = []
+        self._name, self._start, self._end, self._count = name, start, end, count
+        self._now_ms = now_ms
+        self._latest_ms = min(now_ms - min_idle_ms, INT64_MAX) if min_idle_ms else INT64_MAX
+
+    def steps(self, group: Group) -> Steps[Reply]:
+        while self.advance(group):
+            yield 0
+        return self.found
+
+    def advance(self, group: Group) -> bool:
+        """Examine the next entries; return False if the reply is complete."""
+        if len(self.found) >= self._count or not 0 <= self._start <= self._end:
+            return False
+        pending = group.pending if self._name is None else group.consumers[self._name].pending
+        ids, self._start = group.idle_among(pending, self._start, BATCH_IDS, self._latest_ms)
         for entry_id in ids:
-            if entry_id > end or len(found) == count:
-                return found
+            if entry_id > self._end or len(self.found) == self._count:
+                return False
             delivery = group.deliveries[hashed_id(entry_id)]
-            idle_ms = now_ms - delivery.time_ms
-            if delivery.consumer is group.released:
-                found.append([format_id(entry_id), b"", -1, delivery.count])
-            elif not min_idle_ms or idle_ms >= min_idle_ms:
-                name = delivery.consumer.name
-                found.append([format_id(entry_id), name, max(idle_ms, 0), delivery.count])
-        if not ids:
-            break
-        start = ids[-1] + 1
-    return found
+            owner, idle_ms = delivery.consumer, max(self._now_ms - delivery.time_ms, 0)
+            if owner is group.released:
+                self.found.append([format_id(entry_id), b"", -1, delivery.count])
+            else:
+                self.found.append([format_id(entry_id), owner.name, idle_ms, delivery.count])
+        return True
 
 
 @command(

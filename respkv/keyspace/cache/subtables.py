@@ -107,6 +107,23 @@ class Subtable(Cache):
             self._recent[name] = cached
         return cached
 
+    def read_pages(self, names: list[bytes]) -> list[Value]:
+        """Return existing pages without caching them; adjacent records are read together."""
+        found: list[Value] = []
+        places = [self._located(name) for name in names]
+        while len(found) < len(places):
+            first, count = places[len(found)], 1
+            if first.slot != BYPASSING:
+                found.append(first.value)
+                continue
+            for place in places[len(found) + 1 :]:
+                if place.slot != BYPASSING or place.position != first.position + count:
+                    break
+                count += 1
+            bodies = self._bodies(first.position, first.position + count)
+            found += [decode(body[0], payload_in(body)) for body in bodies]
+        return found
+
     def warm_page(self, name: bytes, probe: Probe, is_needed: bool) -> CachedKey | None:
         """Probe a page. If it `is_needed`, return it unless that would wait for the device."""
         cached = self.by_key.get(name) or self._recent.get(name)

@@ -4,6 +4,8 @@ from collections.abc import Iterator, MutableMapping
 from functools import partial
 from typing import Any, Final
 
+from librt.strings import read_i64_le
+
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
@@ -48,15 +50,22 @@ class PagedIds(SortedIds):
             self.tree.discard(hashed_id(number))
 
     def first(self) -> int:
-        return int.from_bytes(self.tree.get(0)[:ID_BYTES], "big")
+        return _id_in(self.tree.get(0))
 
     def last(self) -> int:
-        return int.from_bytes(self.tree.get(self.tree.count - 1)[:ID_BYTES], "big")
+        return _id_in(self.tree.get(self.tree.count - 1))
 
     def not_below(self, start: int, count: int) -> list[int]:
-        rank = self.tree.count if start >> 8 * ID_BYTES else self.tree.rank(hashed_id(start))
-        items = self.tree.between(rank, rank + count, 1)
-        return [int.from_bytes(item[:ID_BYTES], "big") for item in items]
+        return [_id_in(item) for item in _not_below(self.tree, start, count)]
+
+
+def _not_below(tree: Tree, start: int, count: int) -> list[bytes]:
+    rank = tree.count if start >> 8 * ID_BYTES else tree.rank(hashed_id(start))
+    return tree.between(rank, rank + count, 1)
+
+
+def _id_in(item: bytes) -> int:
+    return int.from_bytes(item[:ID_BYTES], "big")
 
 
 class PagedDeliveries(MutableMapping[bytes, Delivery]):
@@ -115,6 +124,15 @@ class PagedGroup(Group):
 
     def subtables(self) -> list[Any]:
         return [self._tree.pages]
+
+    def idle_among(
+        self, pending: SortedIds, start: int, count: int, latest_ms: int
+    ) -> tuple[list[int], int]:
+        if pending is not self.pending:
+            return super().idle_among(pending, start, count, latest_ms)
+        records = _not_below(self._tree, start, count)
+        idle = [at for at in records if read_i64_le(at, ID_BYTES) <= latest_ms or at[_NAME_AT - 1]]
+        return [_id_in(record) for record in idle], _id_in(records[-1]) + 1 if records else -1
 
     def records(self) -> Iterator[list[bytes]]:
         return _parts(self._tree)

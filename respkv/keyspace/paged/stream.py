@@ -1,7 +1,8 @@
 """A stream whose nodes are pages. A tree, the *directory*, describes them in their order."""
 
+from collections.abc import Iterator
 from struct import Struct
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.paged.pending import PagedGroup, group_maker, open_group
@@ -17,6 +18,7 @@ from respkv.storage.prefetch import Probe
 
 ID_BYTES: Final = 16
 REMOVED_AT_ONCE: Final = 4_096
+READ_TOGETHER_BYTES: Final = 64 << 10  # `all` reads larger nodes one by one
 # An item of the directory: the first id, the last id, the page's name, its memory, its live entries.
 _ITEM: Final = Struct("<16s16s8sIB")
 _PAST: Final = b"\xff" * _ITEM.size
@@ -86,6 +88,16 @@ class PagedNodes(Nodes):
         if index == self.count - 1:
             return self.at(index).last
         return int.from_bytes(self.directory.get(index)[ID_BYTES : 2 * ID_BYTES], "big")
+
+    def all(self) -> Iterator[Node]:
+        start = 0
+        while items := self.directory.between(start, start + READ_AHEAD_PAGES, 1):
+            if self.sealed_bytes > self.count * READ_TOGETHER_BYTES:
+                del items[1:]
+            start += len(items)
+            yield from cast(list[Node], self.pages.read_pages([_name_in(item) for item in items]))
+        if self.last is not None:
+            yield self.last
 
     def firsts(self) -> list[int]:
         firsts: list[int] = []

@@ -261,6 +261,20 @@ class Group:
         """See `Container.subtables`."""
         return []
 
+    def idle_among(
+        self, pending: SortedIds, start: int, count: int, latest_ms: int
+    ) -> tuple[list[int], int]:
+        """Of `count` ids from `start` on, return those released, or delivered by `latest_ms`.
+
+        The second result is the next `start`, or -1 at the end.
+        """
+        ids, idle = pending.not_below(start, count), []
+        for entry_id in ids:
+            delivery = self.deliveries[hashed_id(entry_id)]
+            if delivery.time_ms <= latest_ms or delivery.consumer is self.released:
+                idle.append(entry_id)
+        return idle, ids[-1] + 1 if ids else -1
+
     def records(self) -> Iterator[list[bytes]]:
         """Yield the `delivery_record` of each pending entry, in order and some at a time."""
         start = 0
