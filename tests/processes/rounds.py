@@ -4,7 +4,7 @@ python -m tests server-rounds --rounds 20 [--lossy] [--without-fdatasync] [--see
 
 By default the server gets kill -9. With `--lossy`, the server and its children are killed on a disk
 that loses unsynced data, so the run must fail when the syncs are removed (`--without-fdatasync`).
-The cache is tiny, and checkpoints and compactions are frequent. Every second round also sends BGSAVE,
+The cache is tiny, collections are paged, and checkpoints and compactions are frequent. Every second round also sends BGSAVE,
 which is in progress or just finished at the kill.
 """
 
@@ -64,6 +64,7 @@ async def _load_then_kill(
     ]
     try:
         client = await Connection.open(server.port)
+        assert await client.call(b"DEBUG PAGE-LIMITS 16 512".split()) == [b"OK"]
         while len(outcomes.acknowledged) < enough:
             await client.call([b"SET", b"overwritten", rng.randbytes(OVERWRITTEN_BYTES)])
         snapshot = "-"
@@ -107,6 +108,7 @@ def run(
     options = () if without_fdatasync else STORAGE_OPTIONS  # a checkpoint syncs too
     outcomes = WriteOutcomes()
     done: list[Round] = []
+    options += ("--enable-debug-command", "local")
     with ServerProcess(directory / "data", *options, program=program) as server:
         for number in range(1, rounds + 1):
             before = len(outcomes.acknowledged)

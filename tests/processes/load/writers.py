@@ -11,6 +11,14 @@ from tests.harness.async_client import Connection
 
 TRANSACTION_EVERY = 8  # writes
 KEYS_PER_READ = 1000
+# Each transaction adds its key to a collection of each type: the command for that, and to read all.
+COLLECTIONS = {
+    b"RPUSH list %b": b"LRANGE list 0 -1",
+    b"HSETEX hash EX 86400 FIELDS 1 %b value": b"HKEYS hash",
+    b"SADD set %b": b"SMEMBERS set",
+    b"ZADD zset 0 %b": b"ZRANGE zset 0 -1",
+    b"XADD stream * key %b": b"XRANGE stream - +",
+}
 
 
 @dataclass
@@ -29,7 +37,7 @@ class Verdict:
 
     lost: int = 0
     revived: int = 0  # absent earlier, present now
-    torn: int = 0  # counters that disagree with the keys set in the same transactions
+    torn: int = 0  # counters and collections that disagree with the keys of the same transactions
 
 
 def value_of(key: bytes) -> bytes:
@@ -48,7 +56,8 @@ async def write(port: int, name: bytes, outcomes: WriteOutcomes) -> None:
             commands = [[b"SET", key, value_of(key)]]
             if number % TRANSACTION_EVERY == 0:
                 key = b"%b:in-transaction:%d" % (name, number)
-                commands = [[b"MULTI"], [b"SET", key, value_of(key)], [b"INCR", name], [b"EXEC"]]
+                commands = [[b"MULTI"], [b"SET", key, value_of(key)], [b"INCR", name]]
+                commands += [*[(add % key).split() for add in COLLECTIONS], [b"EXEC"]]
             outcomes.unknown.add(key)
             reply = (await client.call(*commands))[-1]
             assert reply == b"OK" or isinstance(reply, list), reply
@@ -87,5 +96,8 @@ async def judge(port: int, outcomes: WriteOutcomes) -> Verdict:
     for name, expected in in_transactions.items():
         counted = (await client.call([b"GET", name]))[0]
         verdict.torn += int(counted or 0) != expected  # type: ignore[call-overload]
+    added = sorted(key for key in outcomes.acknowledged if b":in-transaction:" in key)
+    for reply in await client.call(*map(bytes.split, COLLECTIONS.values())):
+        verdict.torn += sorted(at[1][1] if isinstance(at, list) else at for at in reply) != added
     client.close()
     return verdict
