@@ -42,8 +42,11 @@ class PagedIds(SortedIds):
             self.tree.put(hashed_id(number))
 
     def add_some(self, numbers: list[int]) -> None:
-        for number in numbers:
-            self.add(number)
+        if self._is_owner and numbers and _is_above_all(self.tree, numbers[0]):
+            _append(self.tree, [hashed_id(number) for number in numbers])
+        else:
+            for number in numbers:
+                self.add(number)
 
     def remove(self, number: int) -> None:
         if self._is_owner:
@@ -62,6 +65,15 @@ class PagedIds(SortedIds):
 def _not_below(tree: Tree, start: int, count: int) -> list[bytes]:
     rank = tree.count if start >> 8 * ID_BYTES else tree.rank(hashed_id(start))
     return tree.between(rank, rank + count, 1)
+
+
+def _is_above_all(tree: Tree, entry_id: int) -> bool:
+    return not tree.count or _id_in(tree.get(tree.count - 1)) < entry_id
+
+
+def _append(tree: Tree, items: list[bytes]) -> None:
+    for start in range(0, len(items), PIECE_ENTRIES):
+        tree.insert(tree.count, items[start : start + PIECE_ENTRIES])
 
 
 def _id_in(item: bytes) -> int:
@@ -124,6 +136,14 @@ class PagedGroup(Group):
 
     def subtables(self) -> list[Any]:
         return [self._tree.pages]
+
+    def deliver(self, entry_ids: list[int], consumer: Consumer, now_ms: int) -> None:
+        if not (entry_ids and self._by_age is None and _is_above_all(self._tree, entry_ids[0])):
+            super().deliver(entry_ids, consumer, now_ms)
+            return
+        fields = delivery_record(b"", Delivery(consumer, now_ms, 1, self.serial), self.released)
+        _append(self._tree, [hashed_id(entry_id) + fields for entry_id in entry_ids])
+        consumer.pending.add_some(entry_ids)
 
     def idle_among(
         self, pending: SortedIds, start: int, count: int, latest_ms: int
