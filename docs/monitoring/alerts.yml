@@ -38,6 +38,13 @@ groups:
         annotations:
           summary: "Follower {{ $labels.peer }} has not responded to a leader for {{ $value }} s"
           description: "New writes are under-replicated. Check the follower's disk and network."
+      - alert: RespkvUnderReplicated
+        expr: min without (instance, pod, node, host, zone) (respkv_under_replicated_partitions) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions lack a live replica"
+          description: "Stop no node. Run respkv cluster check, which shows what holds the repair back."
       - alert: RespkvManyElections
         expr: sum without (instance, pod, node, host, zone) (increase(respkv_raft_elections_total[10m])) / sum without (instance, pod, node, host, zone) (respkv_partitions_led) > 5
         labels: {severity: warning}

@@ -20,7 +20,7 @@ MODULES = {
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
-        *("pair_rounds", "progress", "raft", "read_rounds", "ready"),
+        *("pair_rounds", "progress", "raft", "rate_limiter", "read_rounds", "ready"),
     ),
     "json/": ("budget", "declarations", "paths", "reads", "writes"),
     "keyspace/": (

@@ -25,8 +25,12 @@ class ClusterHealth:
     operations: list[str]  # those two in words
 
 
-def collect_health(target: Target) -> ClusterHealth:
+def fetch_infos(
+    target: Target,
+) -> tuple[dict[str, Fields], dict[str, Refused | Unreachable], dict[str, str]]:
     """Query `target` and every node that it reports as up.
+
+    Return the INFO fields, the failures and the addresses, each by node id.
 
     Raises:
         Refused, Unreachable: `target` did not return the node list.
@@ -44,16 +48,22 @@ def collect_health(target: Target) -> ClusterHealth:
             zip([node["id"] for node in nodes], pool.map(_fetch_info, targets), strict=True)
         )
     infos = {node_id: result for node_id, result in results.items() if isinstance(result, dict)}
+    failures = {at: result for at, result in results.items() if not isinstance(result, dict)}
+    return infos, failures, addresses
+
+
+def collect_health(target: Target) -> ClusterHealth:
+    """Evaluate the result of `fetch_infos`; raises like that."""
+    infos, failures, addresses = fetch_infos(target)
     unchecked = [
         {
             "what": f"{addresses[node_id]} could not be checked: {str(result).rstrip('.?')}",
             "do": "make sure that the node is running, and accepts this host and these credentials",
         }
-        for node_id, result in results.items()
-        if node_id not in infos
+        for node_id, result in failures.items()
     ]
     # A node that refuses this tool may still be healthy, so fault tolerance is unknown.
-    is_unknown = any(isinstance(result, Refused) for result in results.values())
+    is_unknown = any(isinstance(result, Refused) for result in failures.values())
     tolerated = None if is_unknown else failures_tolerated(infos)
     problems = unchecked + cluster_problems(infos, addresses)
     found = infos.values()

@@ -20,3 +20,12 @@ def number_ranges(numbers: list[int]) -> str:
 def megabytes(size: int) -> str:
     """Format a byte count in decimal megabytes."""
     return f"{size / 1e6:,.1f} MB"
+
+
+def format_table(rows: list[list[str]]) -> str:
+    """Format rows as left-aligned columns."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return "\n".join(
+        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
+        for row in rows
+    )

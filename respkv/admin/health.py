@@ -3,8 +3,10 @@
 Nodes of earlier releases lack most of these fields, and are evaluated on the fields they have.
 """
 
+from collections.abc import Collection
 from typing import Final, TypeAlias
 
+from respkv.admin.formatting import plural
 from respkv.cluster.info_parser import ALARM_PREFIX, parse_info_value
 
 Fields: TypeAlias = dict[str, str]  # INFO fields by name
@@ -70,8 +72,15 @@ def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> lis
     problems = []
     for node_id, fields in infos.items():
         problems += node_problems(addresses[node_id], fields)
+    if count := int(best_informed(infos.values()).get("under_replicated_partitions", 0)):
+        problems.append(
+            {
+                "what": f"{plural(count, 'partition')} {'is' if count == 1 else 'are'} under-replicated",
+                "do": "start any node that is down, and stop no other until the replicas are rebuilt",
+            }
+        )
     for node_id, fields in infos.items():
-        peers = _node_ids(fields, fields.get("unreachable_nodes", ""))
+        peers = node_ids(fields, fields.get("unreachable_nodes", ""))
         # A node that is loading has no links yet, and is reported above.
         running = [peer for peer in peers if peer in infos and infos[peer].get("loading") != "1"]
         if running and fields.get("loading") != "1":
@@ -100,7 +109,7 @@ def failures_tolerated(infos: dict[str, Fields]) -> int | None:
         return None
     fields = infos[max(reporting, key=healthy.__contains__)]  # unhealthy nodes may be stale
     margins = [
-        len(healthy.intersection(_node_ids(fields, voters))) - (len(voters.split("/")) // 2 + 1)
+        len(healthy.intersection(node_ids(fields, voters))) - (len(voters.split("/")) // 2 + 1)
         for voters in fields["voter_sets"].split(",")
     ]
     return max(0, min(margins))
@@ -111,7 +120,17 @@ def tolerance_text(failures: int) -> str:
     return f"{failures or 'no'} more node failure{'' if failures == 1 else 's'}"
 
 
-def _node_ids(fields: Fields, numbers: str) -> list[str]:
+def node_ids(fields: Fields, numbers: str) -> list[str]:
     """Map a list of node numbers, such as `1/3`, to node ids; skip numbers of non-members."""
     names = [f"node{number}" for number in numbers.split("/")]
     return [parse_info_value(fields[name])["id"] for name in names if name in fields]
+
+
+def best_informed(infos: Collection[Fields]) -> Fields:
+    """Prefer a node that is ready and reaches the most peers: any other may be out of date."""
+
+    def doubt(fields: Fields) -> tuple[bool, int]:
+        unreachable = fields.get("unreachable_nodes", "").replace("/", " ").split()
+        return bool(not_ready_reason(fields)), len(unreachable)
+
+    return min([each for each in infos if "splits_left" in each], key=doubt, default={})

@@ -109,6 +109,8 @@ def _follow_moves(
         line = progress.line(membership)
         if split:
             line = split_line(split) + (f"; {line}" if membership["moving"] else "")
+        if obstacle := membership.get("obstacle"):  # releases before 0.5.0 lack the field
+            line += f"; held back: {obstacle}"
         if line != last_line and not (split and time.monotonic() < shown_at + SPLIT_LINE_SECONDS):
             last_line, shown_at = line, time.monotonic()
             show(line)

@@ -3,18 +3,18 @@
 from collections.abc import Collection
 from typing import Any
 
-from respkv.admin.health import Fields, not_ready_reason
-from respkv.cluster.repair.status import RepairStatus, parse_repairs
+from respkv.admin.health import Fields, best_informed, node_ids
+from respkv.cluster.repair.status import UNSTABLE, RepairStatus, parse_repairs
 
 
 def repairs_of(infos: Collection[Fields]) -> list[RepairStatus]:
     """Return the state of each node under automatic repair."""
-    return parse_repairs(_best_informed(infos))
+    return parse_repairs(best_informed(infos))
 
 
 def split_of(infos: Collection[Fields]) -> dict[str, Any] | None:
     """Return the progress of the planned splits; None if there are none."""
-    fields = _best_informed(infos)
+    fields = best_informed(infos)
     if not int(fields.get("splits_left", 0)):
         return None
     return {
@@ -37,17 +37,15 @@ def split_line(split: dict[str, Any]) -> str:
 
 
 def operation_lines(infos: Collection[Fields], addresses: dict[str, str]) -> list[str]:
-    """Return a line for each repair, and one for the splits. `addresses` is keyed by node id."""
+    """Return a line for each repair and unstable node, for held moves and for splits.
+
+    `addresses` is keyed by node id.
+    """
     lines = [f"{addresses.get(each.id, each.id)}: {each.describe()}" for each in repairs_of(infos)]
+    fields = best_informed(infos)
+    for node_id in node_ids(fields, fields.get("unstable_nodes", "")):
+        lines.append(f"{addresses.get(node_id, node_id)} {UNSTABLE}")
+    if obstacle := fields.get("move_obstacle"):
+        lines.append(f"moves are held back: {obstacle}")
     split = split_of(infos)
     return [*lines, split_line(split)] if split else lines
-
-
-def _best_informed(infos: Collection[Fields]) -> Fields:
-    """Prefer a node that is ready and reaches the most peers: any other may be out of date."""
-
-    def doubt(fields: Fields) -> tuple[bool, int]:
-        unreachable = fields.get("unreachable_nodes", "").replace("/", " ").split()
-        return bool(not_ready_reason(fields)), len(unreachable)
-
-    return min([each for each in infos if "splits_left" in each], key=doubt, default={})

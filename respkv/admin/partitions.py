@@ -1,16 +1,22 @@
-"""Reports the number of partitions, and checks and follows a request to double it."""
+"""Counts and lists the partitions, and checks and follows a request to double their number."""
 
+import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.formatting import plural
+from respkv.admin.cluster_health import fetch_infos
+from respkv.admin.formatting import format_table, megabytes, plural
+from respkv.admin.health import best_informed
 from respkv.admin.members import fetch_membership, wait_for_moves
 from respkv.admin.operations import split_line
+from respkv.admin.partition_loads import PartitionLoad, partition_loads
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS
 from respkv.cluster.info_parser import parse_info
+from respkv.keyspace.slots import Layout
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
+RATE_SECONDS = 1.0  # between the two samples of `list_partitions`
 FEED_WARNING = (
     "the change feed is on: readers from releases before 0.4.0 get an error after the split, and "
     "must be upgraded"
@@ -26,6 +32,59 @@ def show_partitions(target: Target, show: Callable[[str], None]) -> dict[str, An
     count, split = _count(target), fetch_membership(target).get("split")
     show(split_line(split) if split else plural(count, "partition"))
     return {"partitions": split["partitions"] if split else count, "split": split}
+
+
+def list_partitions(target: Target) -> list[dict[str, Any]]:
+    """Return each partition's slots, size, request rate, leader and replicas; None where unknown.
+
+    Raises:
+        Refused, Unreachable: the query failed.
+    """
+    before, began = fetch_infos(target)[0], time.monotonic()
+    time.sleep(RATE_SECONDS)
+    infos, membership = fetch_infos(target)[0], target.call_json("RESPKV.MEMBERS")
+    if "replicas" not in membership:
+        raise Refused("that node runs an older release: ask one that is upgraded")
+    loads = partition_loads(before, infos, time.monotonic() - began)
+    nodes = {
+        each["id"]: {field: each[field] for field in ("id", "address", "zone", "up")}
+        for each in membership["members"]
+    }
+    layout = Layout(
+        int(best_informed(infos.values())["cluster_initial_partitions"]), membership["partitions"]
+    )
+    rows = []
+    for partition, (slots, ids) in enumerate(
+        zip(layout.slots, membership["replicas"], strict=True)
+    ):
+        load = loads.get(partition, PartitionLoad())
+        place = {"partition": partition, "slots": [slots[0], slots[-1]]}
+        rows.append({**place, **load._asdict(), "replicas": [nodes[each] for each in ids]})
+    return rows
+
+
+def partition_table(rows: list[dict[str, Any]]) -> str:
+    """Format the result of `list_partitions`."""
+    table = [["partition", "slots", "keys", "size", "requests/s", "leader", "followers"]]
+    for row in rows:
+        names = {
+            each["id"]: each["address"]
+            + (f" ({each['zone']})" if each["zone"] else "")
+            + ("" if each["up"] else " down")
+            for each in row["replicas"]
+        }
+        leader = names.pop(row["leader"], row["leader"] or "none")
+        figures = [
+            "?" if row[field] is None else show(row[field])
+            for field, show in (
+                ("keys", "{:,}".format),
+                ("bytes", megabytes),
+                ("calls_per_second", "{:,.0f}".format),
+            )
+        ]
+        slots = "{}-{}".format(*row["slots"])
+        table.append([str(row["partition"]), slots, *figures, leader, ", ".join(names.values())])
+    return format_table(table)
 
 
 def plan_split(target: Target, wanted: int) -> dict[str, Any]:

@@ -71,6 +71,11 @@ def _breakage(report: dict[str, Any]) -> list[str]:
         found.append(f"{plural(count, 'connection')} to a database other than 0 will be closed")
     if count := report["sentinel_requests"]:
         found.append(f"Sentinel clients will fail: {plural(count, 'request')} in the last 24 hours")
+    if count := report.get("keyspace_subscribers"):  # releases before 0.5.0 lack the field
+        found.append(
+            f"{plural(count, 'subscriber')} to keyspace notifications will get only the events of "
+            "one node's keys: subscribe at every node, or read the change feed"
+        )
     if report["has_feed"]:
         found.append(
             "readers of __feed__ will get an error: see docs/change-feed.md for the new streams"

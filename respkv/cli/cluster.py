@@ -9,6 +9,7 @@ from typing import Any
 
 from respkv.admin.check import joining_advice
 from respkv.admin.cluster_health import collect_health
+from respkv.admin.formatting import format_table
 from respkv.admin.health import tolerance_text
 from respkv.admin.owner import confirmed_owner
 from respkv.admin.quorum import quorum_problems
@@ -208,15 +209,6 @@ def _format_joining(client: RespClient) -> str:
         for each in membership["waiting"]
     ]
     return "".join(lines)
-
-
-def format_table(rows: list[list[str]]) -> str:
-    """Format rows as left-aligned columns."""
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join(
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
-        for row in rows
-    )
 
 
 def _format_owner(report: dict[str, Any]) -> str:

@@ -9,8 +9,9 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, read_state, send_request
+from respkv.admin.formatting import format_table
 from respkv.admin.owner import fetch_owner
-from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_status, format_table
+from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_status
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
 from respkv.remote.client import Refused, RespClient, Unreachable

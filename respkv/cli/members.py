@@ -12,7 +12,13 @@ from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
-from respkv.admin.partitions import plan_split, show_partitions, wait_for_split
+from respkv.admin.partitions import (
+    list_partitions,
+    partition_table,
+    plan_split,
+    show_partitions,
+    wait_for_split,
+)
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
 from respkv.cluster.repair.status import REBUILDING
@@ -81,6 +87,7 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
         "partitions", parents=parents, help="show the number of partitions, or double it"
     )
     split.add_argument("number", type=int, nargs="?", metavar="NUMBER", help="the number to reach")
+    split.add_argument("--list", action="store_true", help="show each one's size, load and nodes")
     split.add_argument("--dry-run", action="store_true", help="only check and print the plan")
     subcommands.add_parser(
         "cancel", parents=[shared, confirming], help="cancel pending replica moves and splits"
@@ -141,6 +148,12 @@ def run_subcommand(
 def _partitions(
     options: argparse.Namespace, target: Target, show: Callable[[str], None]
 ) -> dict[str, Any]:
+    if options.list:
+        if options.number is not None:
+            raise Refused("--list takes no number")
+        rows = list_partitions(target)
+        show(partition_table(rows))
+        return {"partitions": len(rows), "list": rows}
     if options.number is None:
         return show_partitions(target, show)
     plan = plan_split(target, options.number)

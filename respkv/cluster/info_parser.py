@@ -44,8 +44,13 @@ def parse_cluster_nodes(nodes: str) -> list[dict[str, Any]]:
 
 def parse_partitions(info: str) -> list[dict[str, Any]]:
     """Parse INFO partitions into one record per partition that the node votes in."""
+    return partitions_in(parse_info(info))
+
+
+def partitions_in(info: dict[str, str]) -> list[dict[str, Any]]:
+    """Like `parse_partitions`, for a result of `parse_info`."""
     partitions = []
-    for name, value in parse_info(info).items():
+    for name, value in info.items():
         number = name.removeprefix("partition")
         if number == name or not number.isdigit():
             continue

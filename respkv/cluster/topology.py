@@ -7,7 +7,7 @@ and reports the resulting Raft configuration.
 
 import json
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
@@ -83,6 +83,8 @@ class Topology:
         self.moved_from: dict[int, tuple[int, list[int]]] = {}
         # The nodes that automatic repair has drained, and how many replicas each had
         self.repaired: dict[int, int] = {}
+        self.unstable: list[int] = []  # they keep failing, and get no leadership or new replicas
+        self.is_rebalance_due = False  # the planner has passed over a node that may return
 
     @property
     def partitions(self) -> int:
@@ -134,6 +136,10 @@ class Topology:
             fields["placement"] = self.placement_version
         if self.repaired:
             fields["repaired"] = list(self.repaired.items())
+        if self.unstable:
+            fields["unstable"] = self.unstable
+        if self.is_rebalance_due:
+            fields["rebalance_due"] = True
         if self.moved_from:
             fields["moved_from"] = list(self.moved_from.items())
         return json.dumps(fields, separators=(",", ":"))
@@ -178,6 +184,8 @@ class Topology:
                 topology.requested_partitions, topology.rebalances_after_splits = fields["growth"]
             topology.placement_version = fields.get("placement", RING_PLACEMENT)
             topology.repaired = dict(fields.get("repaired", []))
+            topology.unstable = fields.get("unstable", [])
+            topology.is_rebalance_due = fields.get("rebalance_due", False)
             topology.moved_from = {at: tuple(was) for at, was in fields.get("moved_from", [])}
             return topology
         except (KeyError, TypeError, AttributeError) as error:
@@ -199,7 +207,33 @@ class Topology:
             tuple([number for number in each.voters if number in self.members])
             for each in placements
         ]
-        return voters, [each.leader for each in placements]
+        leaders = [each.leader for each in placements]
+        for partition, leader in enumerate(leaders):
+            stable = [at for at in voters[partition] if at not in self.unstable]
+            if leader in self.unstable and stable:
+                leaders[partition] = stable[partition % len(stable)]
+        return voters, leaders
+
+    def replicas_due(self) -> int:
+        """Return how many replicas each partition can and should have."""
+        nodes = len(self.active())
+        return nodes if self.on_every_node else min(self.replication_factor, nodes)
+
+    def is_misplaced(self, group: int) -> bool:
+        """Return whether a group's target has a node that is not active, or the wrong size."""
+        target, members = self.placements[group].target(), self.members
+        if not all([at in members and members[at].state == ACTIVE for at in target]):
+            return True
+        surplus = 0 if group == METADATA else len(target) - self.replicas_due()
+        return surplus < 0 or (surplus > 0 and not self.is_splitting)
+
+    def under_replicated(self, up: Collection[int]) -> int:
+        """Return how many partitions have fewer voters in `up` than the replication factor."""
+        factor = self.replicas_due() if self.on_every_node else self.replication_factor
+        placements = [self.placements[partition] for partition in range(self.partitions)]
+        # Without a metadata group, nothing reports the voters.
+        voters = [each.voters if self.version else each.target() for each in placements]
+        return sum([sum([at in up for at in each]) < factor for each in voters])
 
     def is_voter(self, number: int) -> bool:
         """Return whether a node votes in a partition or in the metadata group."""
@@ -227,7 +261,7 @@ class Topology:
 
     def needed_partitions(self) -> int:
         """Return the least number, by doubling, that gives each active node enough to lead."""
-        enough = min(PARTITIONS_PER_NODE_MIN * len(self._active()), PARTITIONS_MAX)
+        enough = min(PARTITIONS_PER_NODE_MIN * len(self.active()), PARTITIONS_MAX)
         if self.on_every_node or self.partitions >= enough:
             return self.partitions
         count = self.initial_partitions
@@ -244,10 +278,11 @@ class Topology:
         after.rebalance()
         if not self._has_copysets or self.moved_from:
             return bool(after.plan()["moves"])
-        held, due = self._replica_counts(), after._replica_counts()
+        held, due = self.replica_counts(), after.replica_counts()
         return held.total() != due.total() or any([2 * held[at] < due[at] for at in due])
 
-    def _replica_counts(self) -> Counter[int]:
+    def replica_counts(self) -> Counter[int]:
+        """Return how many replicas each member has after all moves."""
         targets = [self.placements[partition].target() for partition in range(self.partitions)]
         return Counter([number for each in targets for number in each if number in self.members])
 
@@ -265,7 +300,7 @@ class Topology:
         The metadata group is included if it could survive the loss of any zone, but would not.
         """
         zone_of = {number: each.member.zone or str(number) for number, each in self.members.items()}
-        zones = len({zone_of[number] for number in self._active()})
+        zones = len({zone_of[number] for number in self.active()})
         crowded = []
         for partition, each in self.placements.items():
             if partition == METADATA:
@@ -285,7 +320,8 @@ class Topology:
         members = [self.members[number] for number in numbers]
         return [RingNode(each.ring_id, each.member.zone) for each in members]
 
-    def _active(self) -> list[int]:
+    def active(self) -> list[int]:
+        """Return the members that are neither drained nor leaving."""
         return [number for number, each in self.members.items() if each.state == ACTIVE]
 
     # --- changes -----------------------------------------------------------------------------
@@ -359,7 +395,7 @@ class Topology:
 
     def _refuse_last(self, number: int) -> int:
         """Return how many active nodes remain without this one; raise if there are none."""
-        left = len([other for other in self._active() if other != number])
+        left = len([other for other in self.active() if other != number])
         if not left:
             raise refusal("this is the last node that holds replicas")
         return left
@@ -377,12 +413,13 @@ class Topology:
     def _forget(self, number: int, successor: str = "") -> None:
         self.removed[self.members.pop(number).member.node_id] = successor
         self.repaired.pop(number, None)
+        self.unstable = [at for at in self.unstable if at != number]
         for each in self.placements.values():
             each.others.pop(number, None)
 
     def set_replication_factor(self, replication_factor: int) -> None:
         """Change the replication factor, and rebalance."""
-        nodes = len(self._active())
+        nodes = len(self.active())
         if self.on_every_node:
             raise refusal(
                 "in replicated mode every node holds all data: add or remove nodes instead"
@@ -397,7 +434,7 @@ class Topology:
     def shard(self, replication_factor: int) -> None:
         """Leave replicated mode: split, and then drop the replicas beyond the replication factor."""
         self.on_every_node = False
-        self.replication_factor = min(replication_factor, len(self._active()))
+        self.replication_factor = min(replication_factor, len(self.active()))
         self.plan_splits(self.needed_partitions())
 
     def plan_splits(self, count: int, is_automatic: bool = False) -> None:
@@ -417,7 +454,7 @@ class Topology:
         self.wanted_partitions = count
         if not is_automatic:
             self.requested_partitions = count
-        nodes = len(self._active())
+        nodes = len(self.active())
         if self.partitions == 1 or nodes <= self.replication_factor:
             self.placement_version = COPYSET_PLACEMENT  # there is no placement to keep
         self.rebalances_after_splits |= is_automatic or self.partitions < nodes
@@ -442,6 +479,13 @@ class Topology:
         if semantics >= SPLIT_SEMANTICS:
             self.placement_version = COPYSET_PLACEMENT
 
+    def rebalance_if_due(self) -> None:
+        """Give the nodes that the planner has passed over their share; all must be available."""
+        if self.is_rebalance_due and not (self.moving() or self.is_splitting):
+            self.is_rebalance_due = False
+            if self._has_copysets:  # the ring would move other replicas too
+                self.rebalance()
+
     def rebalance(self, joining: int = 0) -> None:
         """Set each group's target voters; `joining` is a node that has just become active."""
         self.rebalances_after_splits |= self.is_splitting
@@ -451,7 +495,7 @@ class Topology:
             self._rebalance_ring(joining)
 
     def _rebalance_copysets(self, joining: int) -> None:
-        ids = {number: self.members[number].ring_id for number in self._active()}
+        ids = {number: self.members[number].ring_id for number in self.active()}
         number_of = {ring_id: number for number, ring_id in ids.items()}
         nodes = self._ring_nodes(list(ids))
         placements = [self.placements[partition] for partition in range(self.partitions)]
@@ -474,7 +518,7 @@ class Topology:
 
     def _rebalance_ring(self, joining: int) -> None:
         """With `joining`, a fully replicated partition moves only if that node gets a replica."""
-        active = set(self._active())
+        active = set(self.active())
         for partition, wanted in self._ring_targets().items():
             target = self.placements[partition].target()
             is_fully_replicated = len(target) == len(wanted) and set(target) <= active
@@ -484,7 +528,7 @@ class Topology:
 
     def _ring_targets(self) -> dict[int, list[int]]:
         """Return the voters that the ring chooses for each partition and the metadata group."""
-        numbers = self._active()
+        numbers = self.active()
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
         replication_factor = len(numbers) if self.on_every_node else self.replication_factor
@@ -532,11 +576,11 @@ class Topology:
         return left
 
     def cancel(self) -> None:
-        """Cancel all planned splits and moves, including those of draining and leaving nodes."""
-        self.rebalances_after_splits = False
+        """Cancel all unfinished splits, moves, drains, removals and repairs."""
+        self.rebalances_after_splits = self.is_rebalance_due = False
         self.stop_splits()
         for number in self.members:
-            if number not in self.repaired or self.is_voter(number):  # a finished repair stays
+            if self.is_voter(number):
                 self.set_state(number, ACTIVE)
         for each in self.placements.values():
             each.wanted = []

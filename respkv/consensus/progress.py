@@ -3,6 +3,8 @@
 from bisect import bisect_right, insort
 from typing import Final
 
+from respkv.consensus.rate_limiter import RateLimiter
+
 IN_FLIGHT_BYTES_MAX: Final = 4 << 20  # of the follower's memory, for entries that it has not synced
 STALLED_AFTER_TICKS: Final = 3
 
@@ -31,6 +33,7 @@ class Progress:
         self.unacknowledged_ticks = 0  # since the follower last acknowledged outstanding entries
         self.round_acknowledged = 0
         self.halted_before = 0  # an entry that the follower refuses to apply; 0: none
+        self.limit: RateLimiter | None = None  # only for a learner
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0
         self._ticks_without_ack = 0
@@ -46,10 +49,18 @@ class Progress:
             return False
         if self.probing:
             return not self.probe_sent
-        return self._in_flight_bytes < IN_FLIGHT_BYTES_MAX
+        return self._in_flight_bytes < IN_FLIGHT_BYTES_MAX and (
+            self.limit is None or self.limit.allows()
+        )
+
+    def is_limited(self) -> bool:
+        """Return whether a rate limit may hold entries back."""
+        return self.limit is not None and self.limit.bytes_per_second > 0
 
     def sent(self, last_index: int, size: int) -> None:
         """Account for an append that ends at `last_index`."""
+        if self.limit is not None:
+            self.limit.deduct(size)
         if self.probing:
             self.probe_sent = True
         else:

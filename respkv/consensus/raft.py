@@ -28,6 +28,7 @@ from respkv.consensus.messages import (
     Message,
 )
 from respkv.consensus.progress import Progress
+from respkv.consensus.rate_limiter import RateLimiter
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
 from respkv.entry import COMMANDS, CONFIGURATION, NOOP, VOID, Entry
@@ -130,6 +131,7 @@ class Raft:
         self.voters = voters
         self.electorates = [voters]
         self.learners: list[int] = []
+        self.learner_limit = RateLimiter()  # the caller may set one that all its groups share
         self._is_voter = True
         self.is_alone = False  # the only voter, and there are no learners
         # (term, index) of the last entry when this member was removed; see `_handle_vote_request`.
@@ -559,6 +561,7 @@ class Raft:
             and not progress.probing
             and not progress.needs_snapshot
             and progress.match + CAUGHT_UP_ENTRIES >= self.log.last_index
+            and (progress.next > self.log.last_index or not progress.is_limited())
         )
 
     def _configure(self) -> None:
@@ -576,6 +579,7 @@ class Raft:
             self._followers.configure(configuration, self.log.last_index + 1)
             for peer, progress in self._followers.progress.items():
                 progress.is_quorum = self._has_quorum({self.node_id: True, peer: True})
+                progress.limit = self.learner_limit if peer in self.learners else None
 
     def restore_after_removal(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         """Restore the term, vote and last entry that this member had when it was removed."""

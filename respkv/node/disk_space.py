@@ -41,6 +41,7 @@ class DiskSpace:
         self._segment_bytes = segment_bytes
         self._carried_bytes = 0  # claimed before the last measurement, and counted again
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
+        self._split_bytes = 0  # of log that a split has kept, and that the limit does not count
         self._released_for_bytes = 0  # dead bytes for which a spare segment was last deleted
 
     def tick(self) -> None:
@@ -129,6 +130,11 @@ class DiskSpace:
         """Start or stop refusing writes."""
         node, wal = self._node, self._node.runtime.wal
         held, held_max = wal.bytes_held(), node.config["log-bytes-max"]
+        if any([each.checkpointer.awaits_split() for each in node.snapshot_managers()]):
+            self._split_bytes = held
+        elif held < held_max // 2:
+            self._split_bytes = 0
+        held_max += self._split_bytes
         refusal = b""
         allows_freeing = False  # writes that delete data; without them the WAL might stay full
         if wal.full or node.runtime.storage.is_full:

@@ -16,7 +16,9 @@ def steps(
     members = {*now.voters, *now.learners, *wanted} - set(lost)
     taken: list[Step] = []
     while True:
-        following = next_configuration(now, wanted, members, lambda _: True, lambda _: ready)
+        following = next_configuration(
+            now, wanted, members, members, lambda _: True, lambda _: ready
+        )
         if following is None:
             return taken
         assert now.may_become(following)
@@ -49,7 +51,12 @@ def test_voters_do_not_change_before_the_learner_has_caught_up() -> None:
 
 def test_a_move_waits_for_a_node_that_may_not_become_a_learner_yet() -> None:
     now = Configuration([1, 2, 3], [])
-    assert next_configuration(now, [1, 2, 9], [1, 2, 3, 9], lambda _: False, lambda _: True) is None
+    assert (
+        next_configuration(
+            now, [1, 2, 9], [1, 2, 3, 9], [1, 2, 3, 9], lambda _: False, lambda _: True
+        )
+        is None
+    )
 
 
 def test_a_learner_that_is_no_longer_wanted_is_removed() -> None:
@@ -65,3 +72,13 @@ def test_any_move_ends_with_the_wanted_voters(data: st.DataObject) -> None:
     taken = steps(Configuration(sorted(before), []), sorted(wanted), tuple(lost))
     voters, learners, outgoing = taken[-1] if taken else (sorted(before), [], [])
     assert (set(voters), learners, outgoing) == (wanted, [], [])
+
+
+def test_a_voter_that_is_down_goes_first_and_none_that_is_up_goes_while_it_stays() -> None:
+    def step(now: Configuration, wanted: list[int]) -> Configuration | None:
+        return next_configuration(now, wanted, range(10), {1, 2, 3, 4, 9}, bool, bool)
+
+    assert step(Configuration([1, 2, 3, 4, 5], []), [1, 2, 3]).voters == [1, 2, 3, 4]
+    assert step(Configuration([1, 2, 3, 4, 5], []), [1, 2, 5]) is None
+    assert step(Configuration([1, 2, 5], [9]), [1, 5, 9]) is None
+    assert step(Configuration([1, 2, 3], [5]), [1, 2, 5]) is None

@@ -98,13 +98,31 @@ BUGS = [
     PlantedBug(
         "repair: many nodes have vanished",
         "cluster/repair/plan.py",
-        [("count > 1 and count * MANY_SHARE >= active", "False")],
+        [("len(zones) > 1 and count * MANY_SHARE >= len(topology.active())", "False")],
         test="tests/cluster/repair/test_plan.py::test_repair_is_held_back",
     ),
     PlantedBug(
         "repair: a lost replica is only dropped",
-        "cluster/repair/plan.py",
-        [("placement.set_target([*kept, new])", "placement.set_target(kept)")],
-        simulation=_REPAIRS,
+        "cluster/planner.py",
+        [("ZONES_MIN if group == METADATA else topology.replication_factor", "0")],
+        test="tests/cluster/repair/test_plan.py::test_repair_is_held_back",
+    ),
+    PlantedBug(
+        "planner: a live voter goes while a dead one stays",
+        "consensus/reconfiguration.py",
+        [("    if is_down_staying and", "    if False and")],
+        test="tests/consensus/test_reconfiguration.py",
+    ),
+    PlantedBug(
+        "planner: a destination's room is promised twice",
+        "cluster/planner.py",
+        [("self._room[number][kind] -= needed", "pass")],
+        test="tests/cluster/placement/test_planner.py",
+    ),
+    PlantedBug(
+        "planner: a cancelled move is not completed",
+        "cluster/planner.py",
+        [("placement.wanted or topology.is_misplaced(group)", "placement.wanted")],
+        test="tests/cluster/placement/test_planner.py",
     ),
 ]

@@ -11,6 +11,7 @@ REPAIRED: Final = "repaired"
 RETURNING: Final = "returning"
 STATES: Final = (COUNTDOWN, HELD, REBUILDING, REPAIRED, RETURNING)
 
+UNSTABLE: Final = "keeps failing, and gets no leadership or new replicas until it has been stable"
 INFO_PREFIX: Final = "repair_node"
 
 

@@ -33,6 +33,11 @@ OWN: Final = {
     "ready": ("gauge", "ready", "1 while the node serves clients"),
     "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
     "cluster_partitions": ("gauge", "cluster_partitions", "Partitions of the whole cluster"),
+    "under_replicated_partitions": (
+        "gauge",
+        "under_replicated_partitions",
+        "Partitions that lack a live replica",
+    ),
     "splits_left": ("gauge", "splits_left", "Planned splits that are unfinished"),
     "split_keys": ("gauge", "split_keys", "Keys of the partition whose split the node leads"),
     "split_keys_copied": ("gauge", "split_keys_copied", "Keys that this split has copied"),

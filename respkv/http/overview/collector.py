@@ -16,6 +16,7 @@ from redis.exceptions import ResponseError
 from respkv.admin.backup_status import backup_status
 from respkv.admin.health import cluster_problems, failures_tolerated
 from respkv.admin.operations import operation_lines, repairs_of
+from respkv.admin.partition_loads import PartitionLoad, partition_loads
 from respkv.cluster.info_parser import (
     parse_cluster_nodes,
     parse_info,
@@ -100,6 +101,7 @@ class Collector:
         self._numbers: dict[int, str] = {}  # Raft member number -> node id
         self._layout = Layout(0)
         self._counters: dict[str, Activity] = {}  # of the previous poll, by node id
+        self._infos: dict[str, dict[str, str]] = {}  # likewise
         self._asked = 0.0
         self._is_denied = False  # the latest poll had no login that may run INFO
         self._idle_task: asyncio.Task[None] | None = None
@@ -243,8 +245,9 @@ class Collector:
         ]
         modes = [answer.fields.get("redis_mode") for answer in answers.values()]
         is_cluster = bool(self._known) or "cluster" in modes
-        partitions = self._partition_rows(members, answers, is_cluster)
         infos = {node_id: answer.fields for node_id, answer in answers.items()}
+        loads, self._infos = partition_loads(self._infos, infos, seconds), infos
+        partitions = self._partition_rows(members, answers, is_cluster, loads)
         addresses = addresses_of(rows)
         problems = [f"{addresses[row['id']]} is unreachable" for row in rows if not row["up"]]
         problems += [problem["what"] for problem in cluster_problems(infos, addresses)]
@@ -297,14 +300,25 @@ class Collector:
         }
 
     def _partition_rows(
-        self, members: list[dict[str, Any]], answers: dict[str, NodeInfo], is_cluster: bool
+        self,
+        members: list[dict[str, Any]],
+        answers: dict[str, NodeInfo],
+        is_cluster: bool,
+        loads: dict[int, PartitionLoad],
     ) -> list[PartitionRow]:
         if not is_cluster:
             own = members[0]["id"]
-            leader = own if own in answers else None
+            leader, load = own if own in answers else None, loads.get(0, PartitionLoad())
             return [
                 PartitionRow(
-                    partition=0, slots=[(0, SLOTS - 1)], leader=leader, term=0, followers=[]
+                    partition=0,
+                    slots=[(0, SLOTS - 1)],
+                    leader=leader,
+                    term=0,
+                    followers=[],
+                    keys=load.keys,
+                    bytes=load.bytes,
+                    calls_per_second=load.calls_per_second,
                 )
             ]
         rows = []
@@ -326,6 +340,7 @@ class Collector:
                 for node_id, lag in sorted(lags.items())
                 if node_id != leader
             ]
+            load = loads.get(partition, PartitionLoad())
             rows.append(
                 PartitionRow(
                     partition=partition,
@@ -333,6 +348,9 @@ class Collector:
                     leader=leader,
                     term=replicas[0][0] if replicas else 0,
                     followers=followers,
+                    keys=load.keys,
+                    bytes=load.bytes,
+                    calls_per_second=load.calls_per_second,
                 )
             )
         return rows
@@ -388,6 +406,7 @@ def _node_row(
         clock_error_ms=clock[1] if clock else None,
         calls_per_second=round(calls_per_second, 1),
         uptime_seconds=known.number("uptime_in_seconds"),
+        zone=known.fields.get("cluster_zone", ""),
         version=known.fields.get("respkv_version", ""),
     )
 

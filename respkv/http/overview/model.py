@@ -47,6 +47,7 @@ class NodeRow(TypedDict):
     clock_error_ms: float | None  # the offset is within this much of the true one
     calls_per_second: float
     uptime_seconds: int
+    zone: str
     version: str
 
 
@@ -66,6 +67,9 @@ class PartitionRow(TypedDict):
     leader: str | None
     term: int
     followers: list[FollowerRow]
+    keys: int | None  # these three are null without a leader, or for a release before 0.5.0
+    bytes: int | None  # as `maxmemory` counts them
+    calls_per_second: float | None
 
 
 class Event(TypedDict):

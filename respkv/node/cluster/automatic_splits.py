@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from respkv.cluster.initial_cluster import RING_PLACEMENT, Member
 from respkv.cluster.placement.ring import partitions_for
-from respkv.cluster.repair.plan import NodeReport
+from respkv.cluster.planner import NodeReport
 from respkv.cluster.topology import Topology
 from respkv.config import Config
 from respkv.keyspace.snapshots.split import split_obstacle

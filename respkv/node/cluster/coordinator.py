@@ -47,7 +47,6 @@ from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.clients.session import Session
 from respkv.node.cluster.acl_sync import AclSync
-from respkv.node.cluster.automatic_repair import AutomaticRepair
 from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
 from respkv.node.cluster.early_replacement import EarlyReplacement
@@ -59,6 +58,7 @@ from respkv.node.cluster.member_options import (
     warn_of_critical_zone,
 )
 from respkv.node.cluster.metadata_group import MetadataGroup
+from respkv.node.cluster.planning import Planning
 from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.relocation import Relocation
 from respkv.node.cluster.rollback_guard import REMOVED, REPORT, RollbackGuard
@@ -541,7 +541,7 @@ class ClusterCoordinator:
             self.learn_topology,
             self.joining_nodes,
             self.membership,
-            AutomaticRepair(node, partitions, self.topology),
+            Planning(node, partitions, self.topology),
         )
         self.early_replacement = EarlyReplacement(
             partitions,
@@ -596,7 +596,7 @@ class ClusterCoordinator:
         """Announce changes of the local replicas that the topology does not reflect yet."""
         if self.topology.version:
             report = self.rebalancer.report(self.topology) | self._children.report()
-            report |= self.splits.report(self.topology)
+            report |= self.splits.report(self.topology) | {"zone": self.node.config["cluster-zone"]}
             if report != self._replica_report:
                 self._replica_report = report
                 self._announce()
@@ -752,7 +752,12 @@ class ClusterCoordinator:
         copied, keys = self.splits.progress()
         return {
             **self.health.info_fields(),
-            **repair_fields(self.metadata.repair.statuses().values()),
+            **repair_fields(self.metadata.planning.statuses().values()),
+            "under_replicated_partitions": self.topology.under_replicated(
+                {self.view.own_number, *self.view.reachable_peers()}
+            ),
+            "move_obstacle": self.metadata.planning.obstacle(),
+            "unstable_nodes": "/".join(map(str, self.topology.unstable)),
             "split_target": self.topology.wanted_partitions,
             "splits_left": self.topology.wanted_partitions - self.topology.partitions,
             "split_keys": keys,

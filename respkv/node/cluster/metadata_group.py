@@ -13,14 +13,15 @@ from typing import Any, Final
 
 from respkv.cluster.fault_tolerance import tolerance_warnings
 from respkv.cluster.initial_cluster import Member
+from respkv.cluster.planner import NodeReport, Obstacle, plan_moves, why_no_destination
 from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.cluster.view import ClusterView
 from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
-from respkv.node.cluster.automatic_repair import AutomaticRepair
 from respkv.node.cluster.automatic_splits import AutomaticSplits
+from respkv.node.cluster.planning import Planning
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
@@ -60,6 +61,7 @@ class _AdminRequest:
         self.joining_nodes = joining_nodes
         self.answered = answered
         self.attempts_left = JOINING_NODE_TICKS
+        self.reports: dict[int, NodeReport] = {}  # collected after it has arrived
         self.result: dict[str, Any] = {}
 
 
@@ -78,11 +80,11 @@ class MetadataGroup:
         learn: Callable[[Topology], None],
         joining_nodes: Callable[[], list[Member]],
         membership: Membership,
-        repair: AutomaticRepair,
+        planning: Planning,
     ) -> None:
         """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
         self.topology = topology
-        self.repair = repair
+        self.planning = planning
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._calls = calls
@@ -90,7 +92,7 @@ class MetadataGroup:
         self._learn = learn
         self._joining_nodes = joining_nodes
         self._membership = membership
-        self._automatic_splits = AutomaticSplits(partitions, config, membership, repair.reports)
+        self._automatic_splits = AutomaticSplits(partitions, config, membership, planning.reports)
         self.reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
         self._checked_version = -1  # a topology version that the reports do not change
         self._requests: list[_AdminRequest] = []
@@ -111,7 +113,7 @@ class MetadataGroup:
         if replica is not None and not replica.state.is_lost:
             with suppress(RecordDamaged):
                 self._read_topology(replica)
-        self.repair.tick(self.topology)
+        self.planning.tick(self.topology)
         if replica is None:
             return
         if replica.serving and replica.is_settled and not replica.state.is_lost:
@@ -147,7 +149,7 @@ class MetadataGroup:
             ADMIN_REQUEST_TIMEOUT_SECONDS,
         )
 
-    def preview(self, argv: Argv) -> list[str]:
+    def preview(self, argv: Argv, reports: dict[int, NodeReport]) -> list[str]:
         """Return how requests would lower fault tolerance, as this node sees the cluster.
 
         `argv` is a subcommand, followed by the arguments of one or more requests. Those from the
@@ -162,15 +164,19 @@ class MetadataGroup:
             raise refusal("unknown subcommand or wrong number of arguments for PREVIEW")
         requests = [args[at : at + count] for at in range(0, len(args), count)] if count else [[]]
         after = self.topology
-        for request in requests:
-            changed = after.copy()
+        for words in requests:
+            request, changed = _AdminRequest([subcommand, *words], [], lambda _: None), after.copy()
+            request.reports = reports
             try:
-                self._execute(changed, _AdminRequest([subcommand, *request], [], lambda _: None))
-                self._refuse_without_majority(changed)
+                self._execute(changed, request)
             except CommandError:
                 break
             after = changed
         return self._warnings(self.topology, after)
+
+    def plan(self, desired: Topology, reports: dict[int, NodeReport]) -> dict[int, Obstacle]:
+        """Run the planner for an operator's change."""
+        return plan_moves(desired, self.planning.reports.facts(self.topology, reports, True))
 
     def _warnings(self, before: Topology, after: Topology) -> list[str]:
         down = [number for number in self._view.nodes if not self._is_up(number)]
@@ -180,8 +186,14 @@ class MetadataGroup:
         replica = self._partitions.groups.get(METADATA)
         if replica is None or not replica.leads:
             answered(CommandError(NO_LEADER))
-        else:
-            self._requests.append(_AdminRequest(argv[1:], _decode(argv[0]), answered))
+            return
+        request = _AdminRequest(argv[1:], _decode(argv[0]), answered)
+
+        def queue(reports: dict[int, NodeReport]) -> None:
+            request.reports = reports
+            self._requests.append(request)
+
+        self.planning.reports.collect(queue)
 
     def _answer_proposed(self, is_decided: bool) -> None:
         proposed, self._proposed = self._proposed, []
@@ -199,7 +211,7 @@ class MetadataGroup:
             or self._checked_version != self.topology.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
             or self._automatic_splits.must_stop(self.topology)
-            or self.repair.has_work
+            or self.planning.has_work
             or self._has_outdated_address()
             or self._has_outdated_mode()
         )
@@ -230,17 +242,16 @@ class MetadataGroup:
         _record_saved_child(proposal, self.reports)
         self._automatic_splits.stop_for_feed(proposal)
         proposal.finish_removals()
-        proposal = self.repair.revise(proposal)
         proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
                 self._automatic_splits.add(proposal, member)
+        proposal = self.planning.revise(proposal)
         requests, self._requests = self._requests, []
         for request in requests:
             try:
                 checkpoint = proposal.encode()
                 request.result = self._execute(proposal, request)
-                self._refuse_without_majority(proposal)
                 if warnings := self._warnings(Topology.decode(checkpoint), proposal):
                     request.result["warnings"] = warnings
             except CommandError as error:
@@ -262,31 +273,21 @@ class MetadataGroup:
         replica.log_topology(proposal.version, self._proposed_topology)
 
     def _execute(self, topology: Topology, request: _AdminRequest) -> dict[str, Any]:
+        """Make a change and plan its moves. One that could not finish now is refused."""
         subcommand, args = request.subcommand, request.args
+        result: dict[str, Any] = {}
+        needed: list[int] = []  # the groups that must have no obstacle
         if subcommand == "ADD":
-            return self._add(topology, args[0], request.joining_nodes)
-        if subcommand == "REPLACE":
-            return self._replace(topology, args[0], args[1], request.joining_nodes)
-        if subcommand == "REMOVE" and args[0] in topology.removed:
-            return topology.plan()  # a repeated request
-        if subcommand == "REMOVE":
-            number = self._member(topology, *args)
-            is_lost = not self._is_up(number)
-            if is_lost:
-                self._check_majorities(topology, number)
-            topology.remove(number, is_lost)
-        elif subcommand == "DRAIN":
-            if topology.on_every_node:
-                raise refusal(
-                    "replicated mode cannot drain a node: use respkv cluster remove instead"
-                )
-            topology.drain(self._member(topology, *args))
+            result = self._add(topology, args[0], request.joining_nodes)
+        elif subcommand == "REPLACE":
+            result = self._replace(topology, args[0], args[1], request.joining_nodes)
+        elif subcommand == "DRAIN" or (subcommand == "REMOVE" and args[0] not in topology.removed):
+            needed = self._release(topology, args[0], subcommand == "REMOVE")
         elif subcommand == "COPIES":
             topology.set_replication_factor(_number(args[0]))
+            needed = list(range(topology.partitions))
         elif subcommand == "MOVE":
-            left = topology.move(_number(args[0]), self._member(topology, args[1]))
-            source_id = topology.members[left].member.node_id if left in topology.members else ""
-            return {"from": source_id, **topology.plan()}
+            return self._move(topology, _number(args[0]), self._member(topology, args[1]), request)
         elif subcommand == "REBALANCE":
             topology.upgrade_placement(self._view.semantics)
             topology.rebalance()
@@ -294,7 +295,42 @@ class MetadataGroup:
             topology.plan_splits(_number(args[0]))
         elif subcommand == "CANCEL":
             topology.cancel()
-        return topology.plan()
+        obstacles = self.plan(topology, request.reports)
+        if held := [obstacles[group] for group in needed if group in obstacles]:
+            raise refusal(f"the replicas cannot move: {held[0]}")
+        return result if subcommand == "REPLACE" else result | topology.plan()
+
+    def _release(self, topology: Topology, id_or_address: str, is_removal: bool) -> list[int]:
+        """Drain or remove a node; return the groups that must hand its replicas over first."""
+        if topology.on_every_node and not is_removal:
+            raise refusal("replicated mode cannot drain a node: use respkv cluster remove instead")
+        number = self._member(topology, id_or_address)
+        if not is_removal:
+            topology.drain(number)
+        elif self._is_up(number):
+            topology.remove(number, is_lost=False)
+        else:
+            self._check_majorities(topology, number)
+            topology.remove(number, is_lost=True)
+            return []
+        return [group for group, each in topology.placements.items() if number in each.voters]
+
+    def _move(
+        self, topology: Topology, partition: int, to: int, request: _AdminRequest
+    ) -> dict[str, Any]:
+        is_new = topology.move(partition, to) != 0
+        obstacle = self.plan(topology, request.reports).get(partition)
+        placement, members = topology.placements[partition], topology.members
+        if obstacle is None and to not in placement.target():
+            facts = self.planning.reports.facts(self.topology, request.reports, True)
+            obstacle = why_no_destination(topology, facts, partition, to)
+        if obstacle is not None:
+            raise refusal(f"the replica cannot move: {obstacle}")
+        left = [at for at in placement.voters if at in members and at not in placement.target()]
+        return {
+            "from": members[left[0]].member.node_id if left and is_new else "",
+            **topology.plan(),
+        }
 
     def _add(
         self, topology: Topology, id_or_address: str, joining_nodes: list[Member]
@@ -311,10 +347,10 @@ class MetadataGroup:
             raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
         number = topology.number_of(member.node_id)
-        if number in topology.repaired and not self._is_up(number):
+        if number and number not in topology.active() and not self._is_up(number):
             raise refusal(f"node {member.node_id} is unreachable: start it first")
         split = self._automatic_splits.add(topology, member)
-        return {"new": member.node_id, **split, **topology.plan()}
+        return {"new": member.node_id, **split}
 
     def _replace(
         self, topology: Topology, old_id: str, new_id: str, joining_nodes: list[Member]
@@ -363,20 +399,6 @@ class MetadataGroup:
         node = self._view.nodes.get(number)  # None: the same proposal has added the node
         return number == self._view.own_number or node is None or node.up
 
-    def _refuse_without_majority(self, topology: Topology) -> None:
-        """Refuse a topology that moves a partition to nodes of which half or more are down."""
-        nodes = self._view.nodes
-        for partition, placement in topology.moving().items():
-            down = [
-                number for number in placement.wanted if number in nodes and not self._is_up(number)
-            ]
-            if 2 * len(down) >= len(placement.wanted):
-                names = ", ".join(nodes[number].node_id for number in down)
-                raise refusal(
-                    f"partition {partition} would have no quorum: {names} is unreachable. Start "
-                    "that node, or use respkv cluster remove or replace if its data is lost"
-                )
-
     def _check_majorities(self, topology: Topology, lost: int) -> None:
         """Refuse to drop a lost node if one of its partitions has no quorum without it."""
         for partition, placement in topology.placements.items():
@@ -424,6 +446,8 @@ def find_successor(old: Member, new_id: str, waiting: list[Member]) -> Member:
 def _apply_report(topology: Topology, number: int, report: dict[str, Any]) -> None:
     if number not in topology.members:
         return
+    member = topology.members[number].member
+    member.zone = report.get("zone", member.zone)  # releases before 0.5.0 report none
     for partition, (config_epoch, voters, learners) in report["places"].items():
         topology.placements[int(partition)].apply_report(
             config_epoch, voters, list(topology.members), learners

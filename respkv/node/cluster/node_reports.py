@@ -1,25 +1,33 @@
-"""Asks the reachable nodes whom they reach and how much room they have, before a repair or split."""
+"""Asks the reachable nodes whom they reach and how much room they have, for the planner."""
 
 import json
 import sys
 from collections.abc import Callable
 from typing import Final
 
-from respkv.cluster.repair.plan import NodeReport
+from respkv.cluster.planner import Facts, NodeReport
+from respkv.cluster.repair.plan import REDIRECT_MS
+from respkv.cluster.topology import Topology
 from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
+from respkv.semantics import REPAIR_SEMANTICS
 from respkv.wire.reply import Reply
 
 REPORT: Final = b"NODE-REPORT"  # needs `REPAIR_SEMANTICS`; the reply is a `NodeReport` as JSON
+# A node that has failed this often in this time is unstable, until it has been up for `stable_ms`.
+FAILURES_MAX: Final = 3
+FAILURES_MS: Final = 300_000
 
 
 class NodeReports:
     """Times the reachability of peers, answers with this node's report, and collects all."""
 
     def __init__(self, node: Node, partitions: Partitions) -> None:
+        self.stable_ms = 30_000
+        self._failures: dict[int, list[int]] = {}  # when a peer's last ones began
         self._node = node
         self._partitions = partitions
         self._view = partitions.view
@@ -32,7 +40,33 @@ class NodeReports:
         """Note the peers that have failed or returned."""
         for number, peer in self._view.nodes.items():
             if number not in self._since or self._since[number][0] != peer.up:
+                if number in self._since and not peer.up:
+                    earlier = self._failures.get(number, [])[1 - FAILURES_MAX :]
+                    self._failures[number] = [*earlier, self._node.runtime.monotonic_ms()]
                 self.restart_timer(number)
+
+    def unstable(self) -> list[int]:
+        """Return the peers that keep failing and returning, as this node sees them."""
+        return [
+            number
+            for number, times in self._failures.items()
+            if len(times) == FAILURES_MAX
+            and times[-1] - times[0] < FAILURES_MS
+            and number in self._view.nodes
+            and not (self._view.nodes[number].up and self.unchanged_ms(number) >= self.stable_ms)
+        ]
+
+    def facts(self, topology: Topology, reports: dict[int, NodeReport], is_request: bool) -> Facts:
+        """Return what the planner needs. A new request does not wait for a node to return.
+
+        A node that was just added may not have connected yet.
+        """
+        unreachable = [at for at, peer in self._view.nodes.items() if not peer.up]
+        failed = [at for at in unreachable if self.unchanged_ms(at) >= REDIRECT_MS]
+        if is_request:
+            arriving = {at for each in topology.moving().values() for at in each.wanted}
+            failed += [at for at in unreachable if topology.is_voter(at) or at not in arriving]
+        return Facts(unreachable, failed, reports)
 
     def restart_timer(self, number: int) -> None:
         """Count a node's present state from now."""
@@ -51,6 +85,7 @@ class NodeReports:
             done({at: _decoded(each) for at, each in replies.items() if isinstance(each, bytes)})
 
         nodes = [self._view.own_number, *self._view.reachable_peers()]
+        nodes = nodes if self._view.semantics >= REPAIR_SEMANTICS else []
         self._partitions.node_calls.call(nodes, [REPORT], answered)
 
     def _own_report(self) -> NodeReport:
@@ -70,15 +105,14 @@ class NodeReports:
         ]
         down_ms = {at: self.unchanged_ms(at) for at, peer in view.nodes.items() if not peer.up}
         has_feed = any([each.keyspace.has_feed for each in self._partitions.replicas.values()])
-        return NodeReport(down_ms, sizes, room, obstacle, has_feed)
+        receiving = [at for at in sizes if self._partitions.snapshot_managers[at].is_receiving]
+        return NodeReport(down_ms, sizes, room, obstacle, has_feed, receiving, self.unstable())
 
 
 def _decoded(reply: bytes) -> NodeReport:
-    down_ms, sizes, room, obstacle, has_feed, *_ = json.loads(reply)
+    down_ms, sizes, *others = json.loads(reply)
     return NodeReport(
         {int(number): ms for number, ms in down_ms.items()},
         {int(partition): size for partition, size in sizes.items()},
-        room,
-        obstacle,
-        has_feed,
+        *others[: len(NodeReport._fields) - 2],
     )

@@ -87,6 +87,7 @@ class Rebalancer:
             current,
             placement.target(),
             topology.members,
+            {self._view.own_number, *self._view.reachable_peers()},
             lambda number: placement.others.get(number) == 0,
             raft.has_caught_up,
         )

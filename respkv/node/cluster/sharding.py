@@ -4,6 +4,7 @@ import json
 from typing import Any, Final
 
 from respkv.cluster.fault_tolerance import tolerance_warnings
+from respkv.cluster.planner import Facts, plan_moves
 from respkv.cluster.topology import Topology, refusal
 from respkv.errors import CommandError
 from respkv.keyspace.slots import Layout
@@ -62,13 +63,15 @@ class Sharding:
         if after.on_every_node:
             after.shard(node.config["cluster-replication-factor"])
             after.rebalance()
+        down = [number for number, peer in self._view.nodes.items() if not peer.up]
+        plan_moves(after, Facts(down, down, {}))
 
         def report(counts: dict[str, Any], has_quorum: bool) -> None:
             fields = {
                 "sharded": not topology.on_every_node,
                 "partitions": after.wanted_partitions,
                 "replication_factor": after.replication_factor,
-                "warnings": tolerance_warnings(topology, after, []),
+                "warnings": tolerance_warnings(topology, after, down),
                 "obstacle": "",
                 "has_feed": any([each.keyspace.has_feed for each in node.replicas()]),
                 "databases": {},

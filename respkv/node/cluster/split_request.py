@@ -7,7 +7,7 @@ makes the split wait.
 import json
 from collections.abc import Callable
 
-from respkv.cluster.repair.plan import NodeReport, missing_quorum
+from respkv.cluster.planner import NodeReport, missing_quorum
 from respkv.cluster.topology import refusal
 from respkv.errors import CommandError
 from respkv.node.cluster.coordinator import ClusterCoordinator
@@ -40,7 +40,7 @@ def check_split(
             plan = {"from": topology.partitions, "to": count, "feed": has_feed}
             answered(json.dumps(plan).encode())
 
-    cluster.metadata.repair.reports.collect(decide)
+    cluster.metadata.planning.reports.collect(decide)
 
 
 def _reachable_count(cluster: ClusterCoordinator, args: Argv) -> int:

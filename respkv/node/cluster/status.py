@@ -7,8 +7,8 @@ from typing import Any
 
 from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.placement.partition import PartitionPlacement
+from respkv.cluster.planner import NodeReport, missing_quorum
 from respkv.cluster.redirect import ClientEndpoint, address_of
-from respkv.cluster.repair.plan import missing_quorum
 from respkv.cluster.topology import METADATA
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica
@@ -22,9 +22,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
     `quorum_lost` is whether a partition or the metadata group has no majority without them.
     """
     topology, view = cluster.topology, cluster.view
-    placements = [
-        placement for partition, placement in topology.placements.items() if partition != METADATA
-    ]
+    placements = [topology.placements[partition] for partition in range(topology.partitions)]
     members = []
     for number, each in topology.members.items():
         address = address_of(view.nodes[number], client_endpoint)
@@ -73,9 +71,16 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "without_majority": sum(
             [not _has_majority(cluster, placement) for placement in placements]
         ),
-        "moving": sum([placement.may_move for placement in placements]),
-        "repairs": [each._asdict() for each in cluster.metadata.repair.statuses().values()],
+        "moving": sum(
+            [each.may_move or topology.is_misplaced(at) for at, each in enumerate(placements)]
+        ),
+        "obstacle": cluster.metadata.planning.obstacle(),
+        "repairs": [each._asdict() for each in cluster.metadata.planning.statuses().values()],
         "partitions": topology.partitions,
+        "replicas": [
+            [topology.members[number].member.node_id for number in voters]
+            for voters in topology.placement()[0]
+        ],
         "split": _split_status(cluster),
         "bytes": {
             partition: replica.keyspace.used_bytes()
@@ -113,12 +118,14 @@ def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) ->
     return len(up) > len(placement.voters) // 2
 
 
-def rebalance_plan(cluster: ClusterCoordinator) -> dict[str, Any]:
+def rebalance_plan(cluster: ClusterCoordinator, reports: dict[int, NodeReport]) -> dict[str, Any]:
     """Return the moves that a rebalance would make, and whether it is needed."""
     wanted = cluster.topology.copy()
     wanted.upgrade_placement(cluster.view.semantics)
     wanted.rebalance()
-    return wanted.plan() | {"needed": cluster.topology.needs_rebalance()}
+    cluster.metadata.plan(wanted, reports)
+    plan = wanted.plan()
+    return plan | {"needed": bool(plan["moves"]) and cluster.topology.needs_rebalance()}
 
 
 def _leads(cluster: ClusterCoordinator, partition: int) -> bool:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from respkv.acl.user import DEFAULT
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
+from respkv.cluster.planner import NodeReport
 from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.view import PORT_MAX, bus_port
 from respkv.commands.table import (
@@ -157,18 +158,39 @@ def orders(session: Connection, argv: Argv) -> Any:
     subcommand arguments... how a change would lower fault tolerance.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
-        return json.dumps(rebalance_plan(_bootstrapped_cluster(session))).encode()
+        return _with_reports(session, rebalance_plan)
     if len(argv) > 1 and argv[1].upper() == b"SHARD":
         return _shard(session, argv[2:])
     if len(argv) > 2 and argv[1].upper() == b"PREVIEW":
-        warnings = _bootstrapped_cluster(session).metadata.preview([argv[2].upper(), *argv[3:]])
-        return json.dumps({"warnings": warnings}).encode()
+        words = [argv[2].upper(), *argv[3:]]
+        return _with_reports(
+            session, lambda cluster, reports: {"warnings": cluster.metadata.preview(words, reports)}
+        )
     if len(argv) > 1:
         return _submit_admin_request(session, [argv[1].upper(), *argv[2:]])
     status = members_status(_bootstrapped_cluster(session), session.endpoint)
     config = session.node.config
     own = {"has_secret": all(accepted_secrets(config)), "is_loopback": is_loopback(config)}
     return json.dumps({**status, **own}).encode()
+
+
+def _with_reports(
+    session: Connection, describe: Callable[[ClusterCoordinator, dict[int, NodeReport]], object]
+) -> Any:
+    """Collect the nodes' reports, and then reply with JSON."""
+    cluster = _bootstrapped_cluster(session)
+
+    def collected(reports: dict[int, NodeReport]) -> None:
+        try:
+            reply: Reply = json.dumps(describe(cluster, reports)).encode()
+        except CommandError as error:
+            reply = error
+        session.node.router.answer(session, reply)
+        session.node.call_soon(session.resume)
+
+    session.wait()
+    cluster.metadata.planning.reports.collect(collected)
+    return LATER
 
 
 def _shard(session: Connection, options: Argv) -> Any:

@@ -9,6 +9,7 @@ from respkv import REDIS_VERSION, __version__
 from respkv.cluster.view import NodeInfo
 from respkv.config.parsers import shown_address
 from respkv.keyspace.command_stats import MICROSECOND, CommandTimes, bucket_upper_bound
+from respkv.keyspace.eviction import sum_keys
 from respkv.node.cluster_service import PublishCounters
 from respkv.node.host.systemd import notify_address
 from respkv.node.info.clients import clients_fields
@@ -341,6 +342,7 @@ def _partitions(node: Node) -> Fields:
     """Return one line for each local replica, and one for each member by node number."""
     cluster = node.cluster
     members: Fields = {}
+    calls = sum(node.command_stats.calls().values())
     if cluster is not None:
         members = {
             f"node{number}": f"id={member.node_id},ring_id={cluster.ring_id(number)}"
@@ -349,12 +351,15 @@ def _partitions(node: Node) -> Fields:
     return {
         "cluster_partitions": cluster.view.partitions if cluster is not None else 1,
         "cluster_initial_partitions": cluster.view.layout.initial if cluster is not None else 1,
+        "cluster_zone": node.config["cluster-zone"],
         **members,
         **{
             f"partition{replica.partition}": f"role={'leader' if replica.leads else 'follower'},"
             f"leader={replica.raft.leader_id},term={replica.raft.term},"
             f"last={replica.raft.last_index},commit={replica.raft.commit_index},"
             f"applied={replica.applied_index},elections={replica.raft.elections_started},"
+            f"keys={sum_keys(replica.keyspace)},bytes={replica.keyspace.used_bytes()},"
+            f"calls={replica.routed_calls if node.in_cluster_mode else calls},"
             f"lag={'/'.join(f'{peer}:{lag}' for peer, lag in replica.raft.lags().items())}"
             for replica in node.replicas()
         },

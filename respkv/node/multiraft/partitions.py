@@ -18,6 +18,7 @@ from respkv.consensus.messages import HEARTBEAT, VOTE, Message
 from respkv.consensus.pair_heartbeat import ASK, CONFIRM, CONFIRMED, PairHeartbeats, PairMessage
 from respkv.consensus.pair_rounds import RESEND_SECONDS, PairRounds
 from respkv.consensus.raft import LEADER
+from respkv.consensus.rate_limiter import RateLimiter
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import PARTITIONS_MAX
@@ -33,12 +34,13 @@ from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
+from respkv.node.routing.remote_libraries import FETCH_LIBRARIES, RemoteLibraries
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.client import Client
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
-from respkv.replica.protocol.snapshot_transfer import RateLimiter, SnapshotAck, SnapshotChunk
+from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers
@@ -108,6 +110,7 @@ class Partitions:
         self.node_calls.handlers[FSYNC] = node.fsync_checks.handle_request
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
+        self.node_calls.handlers[FETCH_LIBRARIES] = self._libraries.answer_fetch
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
@@ -163,12 +166,13 @@ class Partitions:
         self.snapshot_managers[partition] = SnapshotManager(
             replica, NodeCheckpointHooks(self._node)
         )
-        self.snapshot_managers[partition].rate_limiter = self._pace
+        if partition != METADATA:
+            replica.raft.learner_limit = self._pace
 
     def adopt_standalone(self, replica: Replica, manager: SnapshotManager) -> None:
         """Adopt the only replica of a standalone server that is switching to replicated mode."""
         replica.peers = PartitionPeers(self, 0)
-        manager.rate_limiter = self._pace
+        replica.raft.learner_limit = self._pace
         self.groups[0] = self.replicas[0] = replica
         self.snapshot_managers[0] = manager
         self.pairs.add(0, replica.raft)
@@ -213,6 +217,7 @@ class Partitions:
         self._node.environment.layout = self.view.layout
         self.router = ClusterRouter(
             self.view, self.replicas, self.calls, self._users, self._libraries,
+            RemoteLibraries(self.view, self.node_calls.call),
             self._node.script_control.keyless, self._runtime, self._node.loop, self._node.config,
             self._node.command_stats,
         )  # fmt: skip

@@ -1,17 +1,21 @@
 """Collects from all nodes the recent commands that would fail in cluster mode."""
 
 import json
+import re
 from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.node.clients.session import Session
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
+from respkv.node.pubsub.broker import CHANNEL, PATTERN
 from respkv.wire.reply import Reply
 
 REQUEST: Final = b"CROSS-SLOT"
 HOUR_MS: Final = 3_600_000
 HOURS: Final = 24
+_NOTIFICATIONS: Final = b"__key"  # begins the names of their channels
 
 
 class CrossSlotCounts:
@@ -42,6 +46,7 @@ class CrossSlotCounts:
                 {
                     "sentinel_requests": counts.pop("sentinel", 0),
                     "clients_in_other_databases": counts.pop("select", 0),
+                    "keyspace_subscribers": counts.pop("psubscribe", 0),
                     "cross_slot": dict(counts.most_common()),
                     "nodes_not_counted": len(view.nodes) - len(reports),
                 }
@@ -52,6 +57,19 @@ class CrossSlotCounts:
 
     def _own(self) -> bytes:
         counts = Counter(select=sum([each.db != 0 for each in self._node.clients.values()]))
+        if self._node.config["notify-keyspace-events"]:
+            counts["psubscribe"] = sum(map(_gets_notifications, self._node.clients.values()))
         for hour in self._node.environment.cross_slot:
             counts.update(hour)
         return json.dumps(counts).encode()
+
+
+def _gets_notifications(client: Session) -> bool:
+    """Return whether a client's subscriptions may cover channels of keyspace notifications."""
+    if client.subscriptions is None:
+        return False
+    names = client.subscriptions.names
+    starts = [re.split(rb"[*?[\\]", pattern)[0] for pattern in names[PATTERN]]
+    return any(map(_NOTIFICATIONS.startswith, starts)) or any(
+        [name.startswith(_NOTIFICATIONS) for name in (*names[CHANNEL], *starts)]
+    )

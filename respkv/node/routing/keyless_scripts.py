@@ -58,13 +58,16 @@ class KeylessScripts:
         handler: Callable[[Any, Argv], Reply],
         argv: Argv,
         following: list[Argv],
+        libraries: Libraries | None = None,
     ) -> bool:
         """Run a script, or a transaction with scripts; return False if it has not finished yet.
 
         In that case the client is suspended, and the commands in `following` wait too.
+        `libraries` replace those of the local replicas.
         """
         runtime = self._runtime
         keyspace = self.keyspace()
+        keyspace.libraries = libraries or keyspace.libraries
         keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
         began_ms = [runtime.monotonic_ms()]
         task = Task(

@@ -102,6 +102,15 @@ class Propagator:
             encode_command(argv),
         )
 
+    def answer_fetch(self, _: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+        """Reply with the version, followed by all items if the caller has an older one."""
+
+        def read() -> None:
+            is_newer = self._version > int(argv[1])
+            answered([b"%d" % self._version, *(self._packed if is_newer else ())])
+
+        self._read(read, lambda: answered(LeadersChanged()))
+
     def _may_be_applied(self, refusal: CommandError) -> bool:
         """Return whether an error may mean that another call has already made this change."""
         return False

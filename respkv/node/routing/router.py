@@ -7,7 +7,7 @@ connection's `ReplyOrder` merges their replies back into request order.
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from respkv.cluster.redirect import redirect
 from respkv.cluster.view import ClusterView
@@ -20,19 +20,22 @@ from respkv.errors import (
     CommandError,
     CrossSlot,
     KeylessInTransaction,
+    LeadersChanged,
     Moved,
     SlotNotServed,
     StaleSlotMap,
 )
+from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
-from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
+from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, SHOWS_LIBRARIES, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.keys_fan_out import keys_of_partition
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
+from respkv.node.routing.remote_libraries import RemoteLibraries
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
@@ -62,6 +65,7 @@ class ClusterRouter:
         calls: LeaderRpc,
         users: Propagator,
         libraries: LibraryPropagator,
+        remote_libraries: RemoteLibraries,
         keyless: KeylessScripts,
         runtime: Runtime,
         loop: Loop,
@@ -80,6 +84,7 @@ class ClusterRouter:
         self.shares = KeyShares(view, replicas, runtime)
         self.users = users
         self._libraries = libraries
+        self._remote_libraries = remote_libraries
         self._stale_maps = StaleSlotMaps()
         self._losses_sent: dict[str, int] = {}  # by client host: the last loss it was notified of
         self.redirections = 0  # MOVED replies sent
@@ -150,7 +155,8 @@ class ClusterRouter:
         if len(slots) > 1:
             self._reject(connection, CrossSlot())
         elif not slots and transaction.has_scripts:
-            self._keyless.run(connection, transaction, argv, [])
+            uses_libraries = any([_uses_libraries(each[1]) for each in transaction.commands])
+            self._run_keyless(connection, transaction, [argv], uses_libraries)
         elif not slots:
             self.answer(connection, transaction(self._keyless.keyspace(), argv))
         else:
@@ -166,6 +172,7 @@ class ClusterRouter:
                 self._reject(connection, self.redirection(connection, slot))
                 return
             source = self._expecting(connection, self._reply_order(connection), replica)
+            replica.routed_calls += len(transaction.commands)
             replica.submit_transaction(source, transaction, raws, argv, changes_db)
 
     def _slots_of(self, connection: Session, transaction: Transaction) -> set[int]:
@@ -322,11 +329,14 @@ class ClusterRouter:
                 self._reject(connection, error)
                 continue
             if slot == UNROUTED:
-                if command.flags & SCRIPT:
-                    following = argvs[position + 1 :]
-                    scripts = self._keyless
-                    if not scripts.run(connection, command.handler, argv, following):
-                        self._uncount(connection, len(following))
+                if command.flags & SCRIPT or (
+                    command.name in SHOWS_LIBRARIES and not self.replicas
+                ):
+                    rest = argvs[position:]
+                    if not self._run_keyless(
+                        connection, command.handler, rest, _uses_libraries(argv)
+                    ):
+                        self._uncount(connection, len(rest) - 1)
                         break
                     continue
                 if (
@@ -360,6 +370,28 @@ class ClusterRouter:
         is_one_partition = len(shares) == 1 and routed == len(argvs)
         self._submit_shares(command, shares, raw if is_one_partition else b"", logged)
 
+    def _run_keyless(
+        self,
+        connection: Session,
+        handler: Callable[[Any, Argv], Reply],
+        argvs: list[Argv],
+        uses_libraries: bool,
+    ) -> bool:
+        """Run the first of `argvs` as `KeylessScripts.run` does; the others wait if it must."""
+        if self.replicas or not uses_libraries:
+            return self._keyless.run(connection, handler, argvs[0], argvs[1:])
+
+        def fetched(libraries: Libraries | None) -> None:
+            if libraries is None:
+                self.answer(connection, LeadersChanged())
+            elif not self._keyless.run(connection, handler, argvs[0], [], libraries):
+                return
+            connection.resume()
+
+        connection.wait_with(argvs[1:])
+        self._remote_libraries.fetch(fetched)
+        return False
+
     def _submit_shares(
         self, command: Command, shares: dict[PartitionClient, list[Argv]], raw: bytes, logged: bool
     ) -> None:
@@ -376,6 +408,7 @@ class ClusterRouter:
         logged: bool,
     ) -> None:
         """Submit one partition's commands; `raw` is their RESP form, or empty to encode them."""
+        replica.routed_calls += len(argvs)
         if logged:
             raw = raw or b"".join([encode_command(argv) for argv in argvs])
             replica.submit_write(source, command, argvs, raw)
@@ -645,3 +678,7 @@ def _needs_slot_map(command: Command, argv: Argv) -> bool:
 
 def _client_key(connection: Session) -> ClientKey:
     return connection.peer.rpartition(":")[0], connection.library
+
+
+def _uses_libraries(argv: Argv) -> bool:
+    return argv[0].upper() in (b"FCALL", b"FCALL_RO", b"FUNCTION")

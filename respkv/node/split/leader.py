@@ -25,6 +25,7 @@ STEP_BYTES: Final = 256 << 10
 STEPS_AT_ONCE_MAX: Final = 4  # to keep up with writes, whose log cannot be truncated meanwhile
 REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up to this
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
+FREE_SHARE_OF_LOG: Final = 4  # a running split needs this fraction of the log's size free
 ROOM_TICKS: Final = 10  # between checks of the disk space, while no split is planned
 _HAVE_KEYS: Final = (PartitionClient, RoutedClient)
 
@@ -56,13 +57,21 @@ class SplitLeader:
             self._without_room = [
                 partition
                 for partition, replica in self._partitions.replicas.items()
-                if replica.refusals.all_writes or free < self._needed_bytes(replica)
+                if replica.refusals.all_writes
+                or free < self._needed_bytes(replica)
+                or (self._is_log_long(2) and replica.keyspace.split.halves is None)
             ]
         return {"no_room": self._without_room} if self._without_room else {}
 
+    def _is_log_long(self, share: int) -> bool:
+        limit: int = self._node.config["log-bytes-max"]
+        return self._node.runtime.wal.bytes_held() > limit // share
+
     def _needed_bytes(self, replica: Replica) -> int:
-        if replica.keyspace.split.halves is not None or replica.state.is_lost:
+        if replica.state.is_lost:
             return 0
+        if replica.keyspace.split.halves is not None:  # it gives way before the disk is full
+            return self._node.runtime.wal.bytes_held() // FREE_SHARE_OF_LOG
         manager = self._partitions.snapshot_managers[replica.partition]
         keyspace = replica.keyspace  # cached values may have no records yet
         in_cache = keyspace.backing.budget.used_bytes + keyspace.databases[0].pinned_bytes()
@@ -126,7 +135,8 @@ class SplitLeader:
 
     def _copy(self, replica: Replica, halves: Halves) -> None:
         now_ms = self._node.runtime.monotonic_ms()
-        if self._copy_began_ms:
+        is_urgent = self._is_log_long(4)
+        if self._copy_began_ms and not is_urgent:
             rest_ms = min(now_ms - self._copy_began_ms, REST_MS_MAX)
             self._copy_began_ms, self._is_resting = 0, True
             self._node.call_later(rest_ms / 1000, self._end_rest)
@@ -135,6 +145,7 @@ class SplitLeader:
         probe, count = Probe(), 0
         if halves.source is replica.keyspace.databases[0]:
             steps = min(1 + len(replica.keyspace.touched or ()) // STEP_KEYS, STEPS_AT_ONCE_MAX)
+            steps = STEPS_AT_ONCE_MAX if is_urgent else steps
             count = halves.plan_step(steps * STEP_KEYS, steps * STEP_BYTES, probe)
         if self._wait.needs_probe():
             self._wait.begin(probe, self.advance)
@@ -165,7 +176,7 @@ class SplitLeader:
         for number in replica.raft.voters:
             node = self._partitions.view.nodes.get(number)
             if node and node.up and replica.partition in reports.get(number, {}).get("no_room", ()):
-                return f"node {node.node_id} lacks the disk space for a second copy, or its log is full"
+                return f"node {node.node_id} lacks the disk space for a second copy, or its log needs a checkpoint"
         return ""
 
     def _may_finish(self, replica: Replica, halves: Halves) -> bool:

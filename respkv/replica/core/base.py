@@ -69,6 +69,7 @@ class ReplicaBase(LogClient):
         self.leading_term = 0  # the term in which this replica leads; 0 if it does not
         self.is_child = False  # of a split
         self.draining_term = 0  # while it leads in this term, the router holds new commands
+        self.routed_calls = 0  # of this node's clients, in cluster mode
         self.read_queue = ReadIndexQueue()
         self.watches_changes = False  # this node has a consumer of `LocalState.changed`
         self._evict_serial = 0

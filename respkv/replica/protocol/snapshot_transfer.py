@@ -67,28 +67,6 @@ class SnapshotAck:
         self.done = done
 
 
-class RateLimiter:
-    """A token bucket that limits a node's snapshot traffic to learners, across all partitions."""
-
-    def __init__(self) -> None:
-        self.bytes_per_second = 0  # 0: unlimited
-        self._tokens = 0
-
-    def tick(self) -> None:
-        """Refill the bucket for one tick, a tenth of a second."""
-        limit = self.bytes_per_second
-        self._tokens = min(self._tokens + limit // 10, limit)
-
-    def try_acquire(self, size: int) -> bool:
-        """Return whether `size` bytes may be sent now, and if so, deduct them."""
-        if not self.bytes_per_second:
-            return True
-        if self._tokens <= 0:
-            return False
-        self._tokens -= size
-        return True
-
-
 class SnapshotSource(Protocol):
     """A durable snapshot file, open for reading."""
 

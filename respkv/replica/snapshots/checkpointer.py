@@ -86,9 +86,10 @@ class Checkpointer:
             and not self._digests.postpone_checkpoints
             and not self.job.is_running
         )
-        return has_reason and self._is_useful() and self._is_possible() and not self._awaits_split()
+        return has_reason and self._is_useful() and self._is_possible() and not self.awaits_split()
 
-    def _awaits_split(self) -> bool:
+    def awaits_split(self) -> bool:
+        """Return whether a split needs the log, and so prevents checkpoints."""
         replica = self._replica
         is_copying = replica.keyspace.split.halves is not None
         return is_copying or self._hooks.is_log_needed(replica.partition)
@@ -147,7 +148,7 @@ class Checkpointer:
                 self._answer_requests(self._saved.is_closed or Reason.REWRITE not in self.reasons)
             elif not self._is_possible():
                 self._refuse("its state is being replaced")
-            elif self._awaits_split():
+            elif self.awaits_split():
                 self._requested_ms = replica.runtime.monotonic_ms()
                 if not self._is_urgent:
                     self._answer_requests(True)

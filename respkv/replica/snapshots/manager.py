@@ -17,7 +17,6 @@ from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, all_names, snapsh
 from respkv.log.spares import is_disk_full
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
-    RateLimiter,
     SnapshotAck,
     SnapshotChunk,
     SnapshotSender,
@@ -55,7 +54,6 @@ class SnapshotManager:
         self.partition = replica.partition
         self.installed = 0  # snapshots installed from a leader
         self.transfers = 0  # snapshots that this replica has begun to send
-        self.rate_limiter = RateLimiter()  # shared by the node's partitions; only for learners
         base = snapshot_name(replica.partition, replica.applied_index, replica.applied_term)
         self.saved = SavedStates(
             replica.runtime,
@@ -305,12 +303,17 @@ class SnapshotManager:
         elif sender.acknowledged(ack):
             self._send_next(sender)
 
+    @property
+    def is_receiving(self) -> bool:
+        """Whether a snapshot from the leader is arriving, or being installed."""
+        return self._receiver is not None
+
     def _send_next(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:
         raft = self._replica.raft
-        sender.is_held = sender.peer in raft.learners and not self.rate_limiter.try_acquire(
-            CHUNK_BYTES
-        )
+        is_limited = sender.peer in raft.learners
+        sender.is_held = is_limited and not raft.learner_limit.allows()
         if not sender.is_held:
+            raft.learner_limit.deduct(CHUNK_BYTES if is_limited else 0)
             self._send(sender)
 
     def _send(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:

@@ -54,8 +54,7 @@ def test_a_change_counts_the_nodes_that_are_down_and_is_logged() -> None:
         down.kill()
         cluster.advance(3)
         asked = cluster.running()[0]
-        while_down = f"{LOWERS} while the unreachable nodes are down from 1 to 0"
-        assert preview(asked, "MOVE", "0", empty) == [while_down]
+        assert "is unreachable" in str(asked.call("RESPKV.MEMBERS", "MOVE", "0", empty))
         assert preview(asked, "REMOVE", empty) == []
         warning = f"{LOWERS} from 1 to 0"
         assert json.loads(asked.call("RESPKV.MEMBERS", "COPIES", "2"))["warnings"][0] == warning

@@ -2,7 +2,8 @@
 
 import pytest
 
-from respkv.cluster.repair.plan import NodeReport, RepairPlan
+from respkv.cluster.planner import Facts, NodeReport, plan_moves
+from respkv.cluster.repair.plan import RepairPlan
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
 from tests.cluster.membership.topologies import member, move_all, topology_of
 
@@ -18,9 +19,12 @@ def placed(nodes, **options):
 
 
 def reports_of(topology, *down, room=(1000, 1000), down_ms=AFTER_MS):
-    sizes = {partition: [10, 10] for partition in range(topology.partitions)}
+    def sizes(number):
+        held = [at for at in range(topology.partitions) if number in topology.placements[at].voters]
+        return {partition: [10, 10] for partition in held}
+
     return {
-        number: NodeReport(dict.fromkeys(down, down_ms), sizes, list(room))
+        number: NodeReport(dict.fromkeys(down, down_ms), sizes(number), list(room))
         for number in topology.members
         if number not in down
     }
@@ -62,18 +66,34 @@ def test_only_the_lost_replicas_move_and_zones_stay_apart(nodes, zones):
     ("topology", "down", "room", "reason"),
     [
         ({"nodes": 3}, [1], (1000, 1000), "too few nodes"),
-        ({"nodes": 5, "zones": 3}, [3], (1000, 1000), "zone"),
         ({"nodes": 5}, [1], (19, 1000), "maxmemory"),  # each has room for one replica
         ({"nodes": 5}, [1], (1000, 19), "disk space"),
         ({"nodes": 5, "replicas": 2}, [1], (1000, 1000), "no quorum"),
-        ({"nodes": 6, "zones": 3}, [1, 4], (1000, 1000), "2 of 6 nodes"),
-        ({"nodes": 9, "zones": 3}, [1, 4, 7], (1000, 1000), "3 of 9 nodes"),
+        ({"nodes": 6}, [1, 4], (1000, 1000), "2 of 6 nodes"),
+        ({"nodes": 9, "zones": 3}, [1, 4, 8], (1000, 1000), "3 of 9 nodes"),
     ],
 )
 def test_repair_is_held_back(topology, down, room, reason):
     held = plan(placed(**topology), *down, room=room)
     assert not held.topology.moving()
     assert all(reason in held.reasons[number] for number in down)
+
+
+@pytest.mark.parametrize(("nodes", "zones"), [(8, 4), (9, 3), (5, 3)])
+def test_a_whole_zone_is_repaired_node_by_node(nodes, zones):
+    topology = placed(nodes, zones=zones)
+    lost = [at for at, each in topology.members.items() if each.member.zone == "z2"]
+    for _ in lost:
+        topology = plan(topology, *lost).topology
+        move_all(topology)
+    assert targets(topology).isdisjoint(lost)
+    assert not topology.under_replicated(targets(topology))
+    assert topology.count_zone_violations() == 0
+
+
+def test_until_a_repair_is_due_the_advice_is_to_start_the_node():
+    assert plan(placed(3), 1, down_ms=5_000).reasons[1].endswith("; start the node")
+    assert plan(placed(3), 1).reasons[1].endswith("start the node, or add a node")
 
 
 @pytest.mark.parametrize("nodes", [4, 5])
@@ -102,6 +122,8 @@ def test_a_second_failure_is_avoided_as_a_destination_and_repaired_afterwards():
     second = min(destinations(topology) & {4, 7, 10})
     during = plan(topology, 1, second)
     assert list(during.topology.repaired) == [1]
+    down = [1, second]
+    plan_moves(during.topology, Facts(down, down, reports_of(topology, *down)))
     assert second not in destinations(during.topology)
     move_all(during.topology)
     assert targets(plan(during.topology, 1, second).topology).isdisjoint([1, second])

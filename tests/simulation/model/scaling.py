@@ -30,6 +30,7 @@ SUBCOMMANDS = (
     "DRAIN",
     "MOVE",
     "MOVE",
+    "COPIES",
     "REBALANCE",
     "CANCEL",
 )
@@ -65,6 +66,8 @@ class ScalingCluster(Cluster):
             if not chosen:
                 return
             words = [chosen[world.rng.below(len(chosen))]]
+        elif subcommand == "COPIES":
+            words = [str(3 + world.rng.below(3))]
         elif subcommand not in ("REBALANCE", "CANCEL"):
             number = sorted(members)[world.rng.below(len(members))]
             if subcommand == "REMOVE" and not self._may_remove(contact, number):
@@ -106,6 +109,8 @@ class ScalingCluster(Cluster):
                 raise Violation(
                     f"after healing partition {partition} still moves: {vars(placement)}"
                 )
+            if topology.is_misplaced(partition):
+                raise Violation(f"after healing partition {partition} has {placement.voters}")
             self.world.count("replicas moved", placement.config_epoch > 0)
         for node in self.nodes.values():
             number = node.number

@@ -2,7 +2,7 @@
 
 import { inPath, request } from "../lib/api.js";
 import { draw, h } from "../lib/dom.js";
-import { count, moment, plural, visible } from "../lib/format.js";
+import { bytes, count, moment, plural, rate, visible } from "../lib/format.js";
 import { live, shortened } from "../lib/live.js";
 import { chip, column, table } from "../lib/parts.js";
 import { chartSection, fetchHistory } from "./charts.js";
@@ -110,7 +110,8 @@ function partitionCard(overview) {
       { class: row.leader ? "" : "bad" },
       h("th", { scope: "row" }, String(row.partition)),
       h("td", { class: "slots" }, row.slots.map(([first, last]) => `${first}–${last}`).join(", ")),
-      h("td", null, row.leader ? chip(nodes.get(row.leader)) : h("span", { class: "chip none" }, "no leader")),
+      [[row.keys, count], [row.bytes, bytes], [row.calls_per_second, rate]].map(([figure, format]) => h("td", { class: "slots" }, figure === null ? "?" : format(figure))),
+      h("td", null, row.leader ? [chip(nodes.get(row.leader)), zoneOf(nodes.get(row.leader))] : h("span", { class: "chip none" }, "no leader")),
       h("td", null, row.followers.map((follower) => followerChip(nodes.get(follower.id), follower))),
     ),
   );
@@ -118,14 +119,16 @@ function partitionCard(overview) {
     "section",
     { class: "card" },
     h("h2", null, "Partitions"),
-    table("Partitions", ["No.", "Slots", "Leader", "Followers (lag in entries)"].map((name) => column(name)), rows, "partitions"),
+    table("Partitions", ["No.", "Slots", "Keys", "Size", "Requests/s", "Leader", "Followers (lag in entries)"].map((name) => column(name)), rows, "partitions"),
   );
 }
+
+const zoneOf = (node) => Boolean(node?.zone) && h("small", { class: "hint", title: "Zone" }, ` ${visible(node.zone)} `);
 
 function followerChip(node, follower) {
   const lag = !follower.up ? "down" : follower.lag_entries === null ? "?" : count(follower.lag_entries);
   const behind = !follower.up ? "away" : follower.lag_entries > 1000 ? "late" : "";
-  return h("span", { class: `follower ${behind}` }, chip(node && { ...node, up: follower.up }), h("b", null, lag));
+  return h("span", { class: `follower ${behind}` }, chip(node && { ...node, up: follower.up }), zoneOf(node), h("b", null, lag));
 }
 
 function eventCard(overview) {

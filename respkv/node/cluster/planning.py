@@ -1,16 +1,19 @@
-"""Runs automatic repair (`cluster/repair`) on the metadata leader; every node reports on it."""
+"""Runs the planner and automatic repair on the metadata leader; every node reports on them."""
 
 import json
 import logging
+from collections import Counter
 from typing import Final
 
-from respkv.cluster.repair.plan import REACHED_BY_OTHERS, NodeReport, RepairPlan, missing_quorum
+from respkv.cluster.planner import NodeReport, Obstacle, missing_quorum, plan_moves
+from respkv.cluster.repair.plan import REACHED_BY_OTHERS, RepairPlan
 from respkv.cluster.repair.status import (
     COUNTDOWN,
     HELD,
     REBUILDING,
     REPAIRED,
     RETURNING,
+    UNSTABLE,
     RepairStatus,
 )
 from respkv.cluster.topology import ACTIVE, METADATA, Topology
@@ -18,20 +21,20 @@ from respkv.node.cluster.node_reports import NodeReports
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.semantics import REPAIR_SEMANTICS
+from respkv.semantics import REPAIR_SEMANTICS, UNSTABLE_SEMANTICS
 from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
-FINDINGS: Final = b"REPAIR-FINDINGS"  # from the leader: `RepairPlan.down_ms` and `reasons` as JSON
-INTERVAL_MS: Final = 1_000  # between plans; also the age at which reports are outdated
+FINDINGS: Final = b"REPAIR-FINDINGS"  # from the leader, as JSON: absences, reasons and the obstacle
+INTERVAL_MS: Final = 1_000  # between collections of reports
 FINDINGS_LIFETIME_MS: Final = 5_000
 QUIET_MS: Final = 1_000  # a shorter absence is not logged, as when nodes start
 STABLE_MS_MAX: Final = 60_000  # a node that returns must stay reachable this long
 
 
-class AutomaticRepair:
-    """Sends nothing while all nodes are up, or repaired."""
+class Planning:
+    """Sends nothing while no replica has to move, and all nodes are up or repaired."""
 
     def __init__(self, node: Node, partitions: Partitions, topology: Topology) -> None:
         self.reports = NodeReports(node, partitions)
@@ -41,10 +44,12 @@ class AutomaticRepair:
         self._topology = topology
         self._collected: dict[int, NodeReport] = {}
         self._is_collecting = False
+        self._is_fresh = False  # `revise` has not seen the reports
         self._due_ms = 0
+        self._obstacle = ""
         self._down_ms: dict[int, int] = {}
         self._reasons: dict[int, str] = {}
-        self._found_ms = 0  # when the leader sent those two
+        self._found_ms = 0  # when the leader sent those
         self._logged: dict[int, tuple[str, int, str]] = {}
         partitions.node_calls.handlers[FINDINGS] = self._handle_findings
 
@@ -64,16 +69,29 @@ class AutomaticRepair:
         now_ms = self._node.runtime.monotonic_ms()
         if now_ms < self._due_ms or self._is_collecting:
             return
-        self._due_ms, self._collected = now_ms + INTERVAL_MS, {}
+        self._due_ms = now_ms + INTERVAL_MS
         if now_ms - self._found_ms > FINDINGS_LIFETIME_MS:
-            self._down_ms, self._reasons = {}, {}
+            self._down_ms, self._reasons, self._obstacle = {}, {}, ""
         statuses = self.statuses()
         self._log(statuses)
         leads = self._partitions.metadata_leader == self._view.own_number
-        is_needed = any([each.state != REPAIRED for each in statuses.values()])
-        if leads and is_needed and not self._why_off():
+        is_repairing = any([each.state != REPAIRED for each in statuses.values()])
+        if leads and ((is_repairing and not self._why_off()) or self._is_unsettled()):
             self._is_collecting = True
             self.reports.collect(self._store)
+        else:
+            self._collected, self._is_fresh = {}, False
+
+    def _is_unsettled(self) -> bool:
+        topology = self._topology
+        return bool(
+            topology.is_splitting
+            or topology.is_rebalance_due
+            or topology.unstable
+            or self.reports.unstable()
+            or topology.moving()
+            or any(map(topology.is_misplaced, topology.placements))
+        )
 
     def _follow(self, topology: Topology) -> None:
         before, self._topology = self._topology, topology
@@ -82,44 +100,83 @@ class AutomaticRepair:
             if record is not None and record.state == ACTIVE:
                 logger.info("repair: node %s gets replicas again", record.member.node_id)
                 self.reports.restart_timer(number)  # or a cancelled repair would resume at once
+        for number in set(before.unstable).symmetric_difference(topology.unstable):
+            if record := topology.members.get(number):
+                state = UNSTABLE if number in topology.unstable else "is stable again"
+                logger.info("node %s %s", record.member.node_id, state)
         if before.repaired != topology.repaired:
-            self._store({})
+            self._is_fresh = False
             self._down_ms, self._reasons = {}, {}
             self._log(self.statuses())
 
     # --- on the leader -----------------------------------------------------------------------
 
     def _store(self, reports: dict[int, NodeReport]) -> None:
-        self._collected, self._is_collecting = reports if self._is_collecting else {}, False
+        self._collected, self._is_collecting, self._is_fresh = reports, False, True
         self._due_ms = self._node.runtime.monotonic_ms() + INTERVAL_MS
 
     @property
     def has_work(self) -> bool:
         """Whether `revise` has fresh reports to act on."""
-        return bool(self._collected) and not self._why_off()
+        return self._is_fresh
 
     def revise(self, proposal: Topology) -> Topology:
-        """Return the leader's next topology with the next step of repair, if one is due."""
-        view = self._view
-        if not self.has_work or self._collected.keys() - {view.own_number, *view.reachable_peers()}:
-            return proposal
-        returned = [
-            at for at in proposal.repaired if self.reports.unchanged_ms(at) >= self._stable_ms
-        ]
-        plan = RepairPlan(proposal, self._collected, self._after_ms, returned)
-        self._collected = {}
-        argv = [FINDINGS, json.dumps([[*plan.down_ms.items()], [*plan.reasons.items()]]).encode()]
-        self._handle_findings(view.own_number, argv, lambda _: None)
-        for peer in view.reachable_peers():
-            self._partitions.node_calls.notify(peer, argv)
-        return plan.topology
+        """Return the leader's next topology, with the next step of repair and with planned moves."""
+        view, reports = self._view, self._collected
+        facts = self.reports.facts(self._topology, reports, is_request=False)
+        is_fresh, self._is_fresh = (
+            self._is_fresh and reports.keys().isdisjoint(facts.unreachable),
+            False,
+        )
+        down_ms: dict[int, int] = {}
+        reasons: dict[int, str] = {}
+        if is_fresh and reports and view.semantics >= UNSTABLE_SEMANTICS:
+            votes = Counter([at for each in reports.values() for at in each.unstable])
+            proposal.unstable = [at for at in proposal.members if 2 * votes[at] >= len(reports)]
+        if is_fresh and reports and not self._why_off():
+            returned = [
+                at for at in proposal.repaired if self.reports.unchanged_ms(at) >= self._stable_ms
+            ]
+            plan = RepairPlan(proposal, reports, self._after_ms, returned)
+            proposal, down_ms, reasons = plan.topology, plan.down_ms, plan.reasons
+        if is_fresh and set(proposal.active()).isdisjoint([*facts.unreachable, *proposal.unstable]):
+            proposal.rebalance_if_due()
+        obstacles = plan_moves(proposal, facts)
+        if is_fresh:
+            self._announce(proposal, down_ms, reasons, obstacles)
+        return proposal
 
     # --- reporting ---------------------------------------------------------------------------
 
+    def _announce(
+        self,
+        proposal: Topology,
+        down_ms: dict[int, int],
+        reasons: dict[int, str],
+        obstacles: dict[int, Obstacle],
+    ) -> None:
+        for group, obstacle in obstacles.items():
+            for number in proposal.repaired.keys() & proposal.placements[group].voters:
+                reasons.setdefault(number, str(obstacle))
+        first = str(next(iter(obstacles.values()), ""))
+        argv = [FINDINGS, json.dumps([[*down_ms.items()], [*reasons.items()], first]).encode()]
+        self._handle_findings(self._view.own_number, argv, lambda _: None)
+        for peer in (
+            self._view.reachable_peers() if self._view.semantics >= REPAIR_SEMANTICS else ()
+        ):
+            self._partitions.node_calls.notify(peer, argv)
+
     def _handle_findings(self, _: int, argv: Argv, answered: Answered) -> None:
-        down_ms, reasons, *_later = json.loads(argv[1])
-        self._down_ms, self._reasons = dict(down_ms), dict(reasons)
+        down_ms, reasons, *later = json.loads(argv[1])
+        obstacle = later[0] if later else ""  # release 0.4 sends none
+        if obstacle and obstacle != self._obstacle:
+            logger.warning("moves are held back: %s", obstacle)
+        self._down_ms, self._reasons, self._obstacle = dict(down_ms), dict(reasons), obstacle
         self._found_ms = self._node.runtime.monotonic_ms()
+
+    def obstacle(self) -> str:
+        """Return what holds moves back, and the way out; empty if nothing does."""
+        return self._obstacle if self._obstacle and self._is_unsettled() else ""
 
     def statuses(self) -> dict[int, RepairStatus]:
         """Return the state of each node that awaits repair, or has not had its share since."""

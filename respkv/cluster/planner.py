@@ -1,0 +1,248 @@
+"""The planner, which fits the targets of all moves to the nodes that are up and have room.
+
+An operation only changes what is desired: the members' states, the replication factor and the
+targets. The planner then has the last word. See "The planner" in DESIGN.md.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from respkv.cluster.topology import METADATA, ZONES_MIN, Topology
+
+MEMORY: Final = 0  # positions in a size, and in a node's room
+DISK: Final = 1
+ARRIVED_SHARE: Final = 0.9  # a replica that has this much of its size needs no more room
+
+
+class NodeReport(NamedTuple):
+    """One node's view of its peers and its capacity. The order is part of the peer protocol."""
+
+    down_ms: dict[int, int]  # for how long it has not reached a peer
+    sizes: dict[int, list[int]]  # by partition: the bytes of memory and disk that a copy needs
+    room: list[int]  # the bytes left below `maxmemory`, and on the disk
+    split_obstacle: str = ""
+    has_feed: bool = False
+    receiving: Sequence[int] = ()  # the partitions whose snapshots it has accepted
+    unstable: Sequence[int] = ()  # the peers that keep failing and returning
+
+
+class Facts(NamedTuple):
+    """What the planner knows of the nodes. One without a report is taken to have room."""
+
+    unreachable: Collection[int]  # they get no new moves
+    failed: Collection[int]  # those of them around which the current moves are planned too
+    reports: Mapping[int, NodeReport]
+
+
+class Obstacle(NamedTuple):
+    """Why a group cannot get the voters that it should have, and the way out."""
+
+    cause: str
+    advice: str
+
+    def __str__(self) -> str:
+        return f"{self.cause}; {self.advice}"
+
+
+def missing_quorum(topology: Topology, groups: Collection[int], up: Collection[int]) -> str:
+    """Return a sentence on the first of `groups` without a majority in `up`; empty if none."""
+    for group in groups:
+        voters = topology.placements[group].voters
+        if voters and 2 * sum([number in up for number in voters]) <= len(voters):
+            return str(_no_quorum(group))
+    return ""
+
+
+def _no_quorum(group: int) -> Obstacle:
+    name = "the metadata group" if group == METADATA else f"partition {group}"
+    return Obstacle(f"{name} has no quorum", "start the nodes that are down")
+
+
+def plan_moves(topology: Topology, facts: Facts) -> dict[int, Obstacle]:
+    """Revise the targets in `topology`, and return what holds each group back."""
+    return _Planner(topology, facts).run()
+
+
+def why_no_destination(topology: Topology, facts: Facts, group: int, number: int) -> Obstacle:
+    """Return why the planner has given a node no replica of a group."""
+    return _Planner(topology, facts).why_none_of(group, [number])
+
+
+class _Planner:
+    def __init__(self, topology: Topology, facts: Facts) -> None:
+        self._topology = topology
+        self._facts = facts
+        self._active = set(topology.active())
+        self._zone = {at: each.member.zone or str(at) for at, each in topology.members.items()}
+        self._room = {number: list(report.room) for number, report in facts.reports.items()}
+        self._sizes: dict[int, list[int]] = {}
+        for report in facts.reports.values():
+            for partition, size in report.sizes.items():
+                self._sizes[partition] = max(size, self._sizes.get(partition, size))
+        self._load = Counter([at for each in topology.placements.values() for at in each.target()])
+        self._substitutes: dict[tuple[int, ...], int] = {}  # a copyset's partitions stay together
+
+    def run(self) -> dict[int, Obstacle]:
+        topology, obstacles = self._topology, {}
+        up = topology.members.keys() - set(self._facts.failed)
+        kept = {}
+        for group, placement in topology.placements.items():
+            if not (placement.wanted or topology.is_misplaced(group)):
+                continue
+            if missing_quorum(topology, [group], up):
+                obstacles[group] = _no_quorum(group)
+            else:  # all desired moves get their room before any substitute does
+                kept[group] = [at for at in placement.target() if self._keeps(group, at)]
+        for group, chosen in kept.items():
+            is_everywhere = topology.on_every_node and group != METADATA
+            obstacle = (self._on_every_node if is_everywhere else self._fill)(group, chosen)
+            if obstacle is not None:
+                obstacles[group] = obstacle
+            placement = topology.placements[group]
+            if set(chosen) != set(placement.target()):
+                dropped = self._active.intersection(placement.target()).difference(chosen)
+                topology.is_rebalance_due |= not all(map(self._is_available, dropped))
+                self._load.subtract(placement.target())
+                self._load.update(chosen)
+                placement.set_target(chosen)
+        return obstacles
+
+    def _keeps(self, group: int, number: int) -> bool:
+        """Return whether a desired node stays in the target without further ado."""
+        if number not in self._active:
+            return False
+        is_voter = number in self._topology.placements[group].voters
+        if number in self._facts.failed or (number in self._topology.unstable and not is_voter):
+            return False
+        if not is_voter:
+            if self._lacks(group, number) is not None:
+                return False
+            self._reserve(group, number)
+        return True
+
+    # --- choosing voters; these extend `chosen` ------------------------------------------------
+
+    def _on_every_node(self, group: int, chosen: list[int]) -> Obstacle | None:
+        """Replicated mode has no substitutes, and a member cannot start without a replica."""
+        voters, missing = self._topology.placements[group].voters, self._active - set(chosen)
+        chosen += sorted(missing)
+        failed = [at for at in chosen if at in self._facts.failed]
+        leaving = [at for at in self._live_voters(group) if at not in chosen]
+        if failed and leaving:
+            chosen += leaving
+            return self._unavailable(failed[0])
+        absent = [at for at in failed if at not in voters]
+        return self._unavailable(absent[0]) if absent else None
+
+    def _fill(self, group: int, chosen: list[int]) -> Obstacle | None:
+        topology, placement = self._topology, self._topology.placements[group]
+        desired = placement.target()
+        due = min(ZONES_MIN, len(self._active)) if group == METADATA else topology.replicas_due()
+        size = max(due, len(desired)) if group == METADATA or topology.is_splitting else due
+        while len(chosen) > size:
+            chosen.remove(max(chosen, key=lambda at: self._dispensability(group, at, chosen)))
+        per_zone = max(Counter([self._zone.get(at, str(at)) for at in desired]).values())
+        live = self._live_voters(group)
+        dead = [at for at in placement.voters if at in topology.members and at not in live]
+        new = [at for at in self._active if at not in placement.voters and self._is_available(at)]
+        self._add(group, chosen, [at for at in live if at in self._active], size, per_zone)
+        if set(live) <= set(chosen):  # an outage alone copies nothing: that is for repair to decide
+            self._add(group, chosen, [at for at in dead if at in self._active], size, size)
+        self._add(group, chosen, new, size, per_zone)
+        obstacle = self._why_no_other(group, chosen) if len(chosen) < due else None
+        self._add(group, chosen, live, due, size)
+        self._add(group, chosen, [at for at in dead if at in self._active], due, size)
+        self._add(group, chosen, new, due, size)
+        # A dead voter of a node under repair only enlarges the quorum, unless too few would remain.
+        enough = min(len(desired), ZONES_MIN if group == METADATA else topology.replication_factor)
+        obstacle = obstacle or self._why_no_other(group, chosen)
+        self._add(group, chosen, dead, max(due, enough), max(size, enough))
+        if not set(dead).isdisjoint(chosen):
+            chosen += [at for at in live if at not in chosen]
+        is_complete = len(chosen) >= due and self._active.issuperset(chosen)
+        return None if is_complete else obstacle
+
+    def _add(
+        self, group: int, chosen: list[int], candidates: list[int], size: int, per_zone: int
+    ) -> None:
+        """Add the best candidates until there are `size`, with at most `per_zone` in a zone."""
+        placement = self._topology.placements[group]
+        while len(chosen) < size:
+            zones = Counter([self._zone[at] for at in chosen])
+            copyset = (placement.leader, *sorted(chosen))
+            ranked = [
+                (zones[self._zone[at]], at != self._substitutes.get(copyset), self._load[at], at)
+                for at in candidates
+                if at not in chosen
+                and zones[self._zone[at]] < per_zone
+                and (at in placement.voters or self._lacks(group, at) is None)
+            ]
+            if not ranked:
+                return
+            best = self._substitutes[copyset] = min(ranked)[-1]
+            if best not in placement.voters:
+                self._reserve(group, best)
+            chosen.append(best)
+
+    def _dispensability(self, group: int, number: int, chosen: list[int]) -> tuple[int, ...]:
+        in_zone = sum([self._zone[at] == self._zone[number] for at in chosen])
+        is_follower = number != self._topology.placements[group].leader
+        return number in self._facts.unreachable, in_zone, is_follower, self._load[number]
+
+    def _live_voters(self, group: int) -> list[int]:
+        voters, members = self._topology.placements[group].voters, self._topology.members
+        return [at for at in voters if at in members and at not in self._facts.failed]
+
+    def _is_available(self, number: int) -> bool:
+        return number not in self._facts.unreachable and number not in self._topology.unstable
+
+    # --- room --------------------------------------------------------------------------------
+
+    def _needed(self, group: int, number: int) -> list[int]:
+        size, report = self._sizes.get(group, [0, 0]), self._facts.reports[number]
+        held = report.sizes.get(group, [0, 0])
+        if held[MEMORY] >= ARRIVED_SHARE * size[MEMORY]:
+            return [0, 0]
+        return [size[MEMORY] - held[MEMORY], 0 if group in report.receiving else size[DISK]]
+
+    def _lacks(self, group: int, number: int) -> int | None:
+        """Return what a node has too little of for a replica: MEMORY or DISK."""
+        if number not in self._room:
+            return None
+        room, needed = self._room[number], self._needed(group, number)
+        if needed[MEMORY] > max(room[MEMORY], 0):
+            return MEMORY
+        return DISK if needed[DISK] > room[DISK] else None
+
+    def _reserve(self, group: int, number: int) -> None:
+        if number in self._room:
+            for kind, needed in enumerate(self._needed(group, number)):
+                self._room[number][kind] -= needed
+
+    # --- reasons -----------------------------------------------------------------------------
+
+    def _why_no_other(self, group: int, chosen: list[int]) -> Obstacle:
+        return self.why_none_of(group, sorted(self._active - set(chosen)))
+
+    def why_none_of(self, group: int, others: list[int]) -> Obstacle:
+        available = [at for at in others if self._is_available(at)]
+        lacking = {self._lacks(group, at) for at in available}
+        if MEMORY in lacking:
+            return Obstacle("no destination has room below maxmemory", "raise it, or add a node")
+        if DISK in lacking:
+            return Obstacle("no destination has the disk space", "make room, or add a node")
+        if unavailable := [at for at in others if at not in available]:
+            return self._unavailable(unavailable[0])
+        if others:
+            return Obstacle("replicas would share a zone", "add a node in another zone")
+        return Obstacle("too few nodes remain for the replication factor", "add a node")
+
+    def _unavailable(self, number: int) -> Obstacle:
+        name = f"node {self._topology.members[number].member.node_id}"
+        if number not in self._facts.unreachable:
+            return Obstacle(f"{name} keeps failing", "wait until it has been stable")
+        return Obstacle(
+            f"{name} is unreachable",
+            "start it first, or use respkv cluster remove or replace if its data is lost",
+        )

@@ -1,0 +1,143 @@
+"""After any operation, with any nodes down or full, the planner and its steps keep the rules."""
+
+from contextlib import suppress
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
+from respkv.cluster.planner import Facts, NodeReport, plan_moves
+from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
+from respkv.consensus.configuration import Configuration
+from respkv.consensus.reconfiguration import next_configuration
+from respkv.errors import CommandError
+from tests.cluster.membership.topologies import member, move_all, topology_of
+
+SIZE = 10
+OPERATIONS = {
+    "add": lambda topology, _, n: topology.add(member(20 + n, f"z{n % 3}")),
+    "drain": lambda topology, node, _: topology.drain(node),
+    "remove": lambda topology, node, n: topology.remove(node, is_lost=n % 2 == 0),
+    "factor": lambda topology, _, n: topology.set_replication_factor(1 + n % 5),
+    "move": lambda topology, node, n: topology.move(n % topology.partitions, node),
+    "rebalance": lambda topology, *_: topology.rebalance(),
+    "cancel": lambda topology, *_: topology.cancel(),
+}
+small = st.integers(0, 9)
+rounds = st.tuples(
+    st.sampled_from(sorted(OPERATIONS)),
+    small,
+    small,
+    st.sets(small, max_size=2),  # the nodes that are down
+    st.dictionaries(small, st.integers(0, 3), max_size=4),  # those with room for few replicas
+    st.sets(small),  # the groups whose moves finish
+)
+
+
+def facts_of(topology, down=(), room=None):
+    reports = {}
+    for number in topology.members.keys() - set(down):
+        held = [at for at in range(topology.partitions) if number in topology.placements[at].voters]
+        free = SIZE * (room or {}).get(number, 1000)
+        limits = [free, 10**9] if number % 2 else [10**9, free]
+        reports[number] = NodeReport({}, {at: [SIZE, SIZE] for at in held}, limits)
+    return Facts(down, down, reports)
+
+
+def margin(voters, up):
+    return len(up.intersection(voters)) - len(voters) // 2 - 1
+
+
+def walk(topology, placement, up):
+    """Take a move's steps, check rule 1 at each, and return the voters."""
+    now, wanted = Configuration(placement.voters, []), placement.target()
+    least = min(margin(now.voters, up), margin(wanted, set(wanted)))
+    while step := next_configuration(now, wanted, topology.members, up, bool, bool):
+        if up.intersection(now.voters) - set(step.voters):
+            assert up.issuperset(step.voters)
+        assert margin(step.voters, up) >= least
+        now = step
+    return now.voters
+
+
+@settings(max_examples=150, deadline=None)
+@given(
+    st.integers(3, 7),
+    st.sampled_from([0, 0, 3, 4]),
+    st.sampled_from([RING_PLACEMENT, COPYSET_PLACEMENT]),
+    st.lists(rounds, min_size=1, max_size=4),
+)
+def test_the_rules_hold(nodes, zones, version, history):
+    topology = topology_of(nodes, zones, partitions=6, version=version)
+    for name, node, argument, down, room, finished in history:
+        numbers = sorted(topology.members)
+        down = {numbers[at % len(numbers)] for at in down}
+        room = {numbers[at % len(numbers)]: count for at, count in room.items()}
+        with suppress(CommandError):
+            changed = topology.copy()
+            OPERATIONS[name](changed, numbers[node % len(numbers)], argument)
+            topology = changed
+        up, facts = topology.members.keys() - down, facts_of(topology, down, room)
+        if any(margin(each.voters, up) < 0 for each in topology.placements.values()):
+            continue
+        obstacles = plan_moves(topology, facts)
+        again = topology.copy()
+        plan_moves(again, facts)
+        assert again.plan() == topology.plan()
+        for number in topology.members:
+            coming = [
+                group
+                for group, each in topology.moving().items()
+                if number in set(each.wanted) - set(each.voters) and group != METADATA
+            ]
+            assert len(coming) <= (room.get(number, 1000) if number in up else 0)
+        for group, placement in topology.placements.items():
+            assert (group in obstacles) == topology.is_misplaced(group) or group == METADATA
+            voters = walk(topology, placement, up)
+            assert set(voters) == set(placement.target())
+            if group % 10 in finished:
+                placement.apply_report(placement.config_epoch + 1, voters, list(topology.members))
+    topology.cancel()
+    if all(
+        margin(each.voters, set(topology.members)) >= 0 for each in topology.placements.values()
+    ):
+        assert not plan_moves(topology, facts_of(topology))
+        move_all(topology)
+        for partition in range(topology.partitions):
+            voters = topology.placements[partition].voters
+            assert len(voters) == topology.replicas_due()
+            assert set(voters) <= set(topology.active())
+
+
+def test_cancel_keeps_a_finished_drain():
+    topology = topology_of(5)
+    topology.drain(1)
+    move_all(topology)
+    topology.drain(2)
+    topology.cancel()
+    assert [topology.members[number].state for number in (1, 2)] == [DRAINED, ACTIVE]
+
+
+def test_a_released_placement_stays_as_it_is():
+    topology = topology_of(6, zones=2)
+    before = topology.encode()
+    assert not plan_moves(topology, facts_of(topology, down=[1], room={2: 0}))
+    assert topology.encode() == before
+
+
+def test_a_drain_waits_rather_than_crowd_a_zone():
+    topology = topology_of(6, zones=3, version=COPYSET_PLACEMENT)
+    topology.drain(1)
+    assert "disk space" in str(plan_moves(topology, facts_of(topology, room={4: 0})))
+    assert topology.count_zone_violations() == 0
+    assert 1 in topology.replica_counts()
+
+
+def test_a_node_that_was_passed_over_gets_its_share_later():
+    topology = topology_of(5, replicas=5, version=COPYSET_PLACEMENT)
+    topology.set_replication_factor(3)
+    plan_moves(topology, facts_of(topology, down=[5]))
+    move_all(topology)
+    assert not topology.replica_counts()[5]
+    topology.rebalance_if_due()
+    assert topology.replica_counts()[5]
