@@ -42,7 +42,7 @@ GROUPS = {
         "rolling-upgrade": "tests.processes.rolling_upgrade",
         "released-directories": "tests.processes.released_directories",
         "long-replies": "tests.processes.long_replies",
-        "backlog": "tests.processes.backlog",
+        "backlog": "tests.storage.backlog",
         "soak": "tests.processes.soak",
         "backup-moments": "tests.backup.moments",
         "migration-rounds": "tests.migration.rounds",

@@ -35,6 +35,7 @@ def test_leaders_evict_and_every_replica_shrinks(cluster: SimulatedCluster) -> N
 
 def test_reads_that_unpack_small_values_cause_no_refusal(cluster: SimulatedCluster) -> None:
     keys = [f"k{number}" for number in range(100)]
+    cluster.use_default_page_limits()
     with cluster.nodes[0].redis_cluster() as client:
         for key in keys:
             client.zadd(key, {"a": 1, "b": 2})

@@ -20,7 +20,7 @@ from respkv.log.damage import ForeignDirectory
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.scripts import engine
 from respkv.simulation import patches
-from respkv.simulation.host import PORT_BASE
+from respkv.simulation.host import PAGE_LIMITS, PORT_BASE
 from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import Machines, addresses_of
 from respkv.simulation.peers import Frame
@@ -280,6 +280,12 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         """Run a client concurrently with the test, starting when the test next waits."""
         self._tasks.append(Task(self.world, work))
         return self._tasks[-1]
+
+    def use_default_page_limits(self) -> None:
+        """Page only large collections, for a test that depends on the size of small ones."""
+        for node in self.nodes:
+            budget = node.machine.storage.budget
+            budget.paged_elements, budget.page_bytes = PAGE_LIMITS[-1]
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass."""

@@ -124,6 +124,14 @@ class Subtable(Cache):
             found += [decode(body[0], payload_in(body)) for body in bodies]
         return found
 
+    def needs_probes(self) -> bool:
+        """Return whether pages may be cold. In an export, probes only disturb the readahead."""
+        volume = self.table.records.volume
+        is_export = (
+            self.budget.limit_bytes == UNLIMITED and volume is not None and volume.reads_ahead
+        )
+        return not (is_export or self.is_complete())
+
     def warm_page(self, name: bytes, probe: Probe, is_needed: bool) -> CachedKey | None:
         """Probe a page. If it `is_needed`, return it unless that would wait for the device."""
         cached = self.by_key.get(name) or self._recent.get(name)

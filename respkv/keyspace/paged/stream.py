@@ -46,7 +46,7 @@ class PagedNodes(Nodes):
 
     def probe(self, index: int, probe: Probe) -> None:
         """Probe a node, or the cold page of the directory that leads to it."""
-        if 0 <= index < self.directory.count and not self.pages.is_complete():
+        if 0 <= index < self.directory.count and self.pages.needs_probes():
             cold = len(probe.cold)
             self.directory.probe_rank(index, probe)
             if len(probe.cold) == cold:

@@ -99,7 +99,7 @@ class Tree:
         self._probe(0, key, probe)
 
     def _probe(self, rank: int, key: bytes, probe: Probe) -> None:
-        if not 0 <= rank < self.count or self.pages.is_complete():
+        if not 0 <= rank < self.count or not self.pages.needs_probes():
             return
         cached = self.pages.warm_page(self._root, probe, True)
         while cached is not None and (page := _page(cached)).height:

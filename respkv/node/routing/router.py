@@ -380,17 +380,21 @@ class ClusterRouter:
         """Run the first of `argvs` as `KeylessScripts.run` does; the others wait if it must."""
         if self.replicas or not uses_libraries:
             return self._keyless.run(connection, handler, argvs[0], argvs[1:])
-
-        def fetched(libraries: Libraries | None) -> None:
-            if libraries is None:
-                self.answer(connection, LeadersChanged())
-            elif not self._keyless.run(connection, handler, argvs[0], [], libraries):
-                return
-            connection.resume()
-
         connection.wait_with(argvs[1:])
-        self._remote_libraries.fetch(fetched)
+        self._remote_libraries.fetch(partial(self._run_with, connection, handler, argvs[0]))
         return False
+
+    def _run_with(
+        self,
+        connection: Session,
+        handler: Callable[[Any, Argv], Reply],
+        argv: Argv,
+        libraries: Libraries | None,
+    ) -> None:
+        if libraries is None:
+            self.answer(connection, LeadersChanged())
+        if libraries is None or self._keyless.run(connection, handler, argv, [], libraries):
+            connection.resume()
 
     def _submit_shares(
         self, command: Command, shares: dict[PartitionClient, list[Argv]], raw: bytes, logged: bool

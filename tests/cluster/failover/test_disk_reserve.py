@@ -89,6 +89,7 @@ def test_a_follower_with_a_smaller_disk_recovers_once_the_data_fits(cluster):
 def cold_hashes(cluster: SimulatedReplicatedCluster, count: int) -> list[str]:
     """Return the keys of saved hashes of 16 KB, of which no node caches more than one."""
     keys = [f"hash:{number}" for number in range(count)]
+    cluster.use_default_page_limits()
     for node in cluster.nodes:
         node.machine.cache_bytes = 20_000
     for key in keys:

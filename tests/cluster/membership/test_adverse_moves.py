@@ -110,16 +110,19 @@ def test_a_live_replicated_node_stays_while_another_is_down():
 
 def test_a_repair_turns_from_a_destination_whose_disk_fills():
     with repairing(5) as cluster:
-        fill(cluster, size=100_000)
+        fill(cluster, keys=100, size=100_000)
         limit_moves(cluster, 1)
         *others, lost = cluster.nodes
         lost.kill()
         wait_for_states(cluster, "rebuilding")
         coming = [each["id"] for each in members(others[0])["members"] if each["coming"]]
-        disk = next(node for node in others if id_of(node) == coming[0]).machine.disk
-        disk.capacity = disk.used + 50_000
+        at = [id_of(node) for node in others].index(coming[0])
+        disk, held = others[at].machine.disk, copies(cluster)[at]
+        disk.capacity = disk.used + 2_000_000  # too little for another replica
+        cluster.advance(3)
         limit_moves(cluster, 0)
         wait_for_states(cluster, "repaired")
+        assert copies(cluster)[at] == held
 
 
 def test_the_rate_limit_covers_log_entries():
@@ -153,7 +156,7 @@ def test_a_zone_that_is_set_at_a_restart_takes_effect():
     with SimulatedCluster() as cluster:
         for node, zone in zip(cluster.nodes, "aab", strict=True):
             node.kill()
-            node.machine.config.set("cluster-zone", zone, "the test")
+            node.machine.options["cluster-zone"] = zone
             cluster.start(node)
         wait(cluster, lambda: members(cluster.nodes[0])["critical_zones"] == ["a"])
 

@@ -242,5 +242,5 @@ def test_any_admin_requests_preserve_the_replication_factor(
     move_all(topology)
     for partition in range(PARTITIONS):
         voters = topology.placements[partition].voters
-        assert len(set(voters)) == min(3, len(topology.members))
+        assert len(set(voters)) == min(3, len(topology.active()))
         assert set(voters) <= set(topology.members)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.processes.backlog import QUEUES, run_backlog
+from tests.storage.backlog import QUEUES, run_backlog
 
 pytestmark = pytest.mark.system
 MEGABYTES = 160
