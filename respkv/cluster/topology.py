@@ -228,8 +228,12 @@ class Topology:
         return surplus < 0 or (surplus > 0 and not self.is_splitting)
 
     def under_replicated(self, up: Collection[int]) -> int:
-        """Return how many partitions have fewer voters in `up` than the replication factor."""
-        factor = self.replicas_due() if self.on_every_node else self.replication_factor
+        """Return how many partitions have fewer voters in `up` than the replication factor.
+
+        A cluster that has never had that many nodes lacks nothing.
+        """
+        nodes = len(self.members) + list(self.removed.values()).count("")
+        factor = self.replicas_due() if self.on_every_node else min(self.replication_factor, nodes)
         placements = [self.placements[partition] for partition in range(self.partitions)]
         # Without a metadata group, nothing reports the voters.
         voters = [each.voters if self.version else each.target() for each in placements]

@@ -141,3 +141,11 @@ def test_a_node_that_was_passed_over_gets_its_share_later():
     assert not topology.replica_counts()[5]
     topology.rebalance_if_due()
     assert topology.replica_counts()[5]
+
+
+def test_only_a_cluster_that_has_lost_nodes_is_under_replicated():
+    assert topology_of(2).under_replicated([1, 2]) == 0
+    topology = topology_of(3)
+    topology.remove(3, is_lost=True)
+    move_all(topology)
+    assert topology.under_replicated([1, 2]) == topology.partitions
