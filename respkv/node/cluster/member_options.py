@@ -41,6 +41,7 @@ def check_options(node: Node, membership: Membership, topology: Topology, direct
         stricter = _stricter_peers(node, membership, topology)
         if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
             raise ForeignDirectory(NO_PASSWORD)
+    _warn_of_initial_options(config, topology)
     configured = configured_addresses(config) or membership.configured
     membership.persist_options(configured, config.has_own_password)
 
@@ -107,6 +108,21 @@ def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
             "or more zones, and a replication factor of 3. See docs/cluster.md#use-all-cores",
             zone,
         )
+
+
+def _warn_of_initial_options(config: Config, topology: Topology) -> None:
+    """Refusing them would stop each node whose cluster has since been changed by a command."""
+    for name, actual in (
+        ("replication-factor", topology.replication_factor),
+        ("partitions", topology.wanted_partitions),
+    ):
+        wanted = config[f"cluster-{name}"] if f"cluster-{name}" in config.given else 0
+        if wanted not in (0, actual) and not topology.on_every_node:
+            logger.warning(
+                "cluster-%s is %d, but applies only to a new cluster; this one has %d. To change "
+                "that, run respkv cluster %s",
+                *(name, wanted, actual, name),
+            )
 
 
 def _warn_of_loopback(config: Config, membership: Membership, topology: Topology) -> None:

@@ -66,7 +66,8 @@ class NodeReports:
         if is_request:
             arriving = {at for each in topology.moving().values() for at in each.wanted}
             failed += [at for at in unreachable if topology.is_voter(at) or at not in arriving]
-        return Facts(unreachable, failed, reports)
+        silent = self._view.nodes.keys() - reports.keys() if reports else set()
+        return Facts(silent.union(unreachable), failed, reports)
 
     def restart_timer(self, number: int) -> None:
         """Count a node's present state from now."""

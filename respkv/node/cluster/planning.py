@@ -122,28 +122,30 @@ class Planning:
 
     def revise(self, proposal: Topology) -> Topology:
         """Return the leader's next topology, with the next step of repair and with planned moves."""
-        view, reports = self._view, self._collected
+        view, reports, is_fresh = self._view, self._collected, self._is_fresh
+        self._is_fresh = False
         facts = self.reports.facts(self._topology, reports, is_request=False)
-        is_fresh, self._is_fresh = (
-            self._is_fresh and reports.keys().isdisjoint(facts.unreachable),
-            False,
-        )
-        down_ms: dict[int, int] = {}
-        reasons: dict[int, str] = {}
-        if is_fresh and reports and view.semantics >= UNSTABLE_SEMANTICS:
+        if not reports:  # without them, nothing is known of the room on the nodes
+            if view.semantics < REPAIR_SEMANTICS:
+                plan_moves(proposal, facts)
+            return proposal
+        if not (is_fresh and reports.keys().isdisjoint(facts.unreachable)):
+            plan_moves(proposal, facts)
+            return proposal
+        if view.semantics >= UNSTABLE_SEMANTICS:
             votes = Counter([at for each in reports.values() for at in each.unstable])
             proposal.unstable = [at for at in proposal.members if 2 * votes[at] >= len(reports)]
-        if is_fresh and reports and not self._why_off():
+        down_ms: dict[int, int] = {}
+        reasons: dict[int, str] = {}
+        if not self._why_off():
             returned = [
                 at for at in proposal.repaired if self.reports.unchanged_ms(at) >= self._stable_ms
             ]
             plan = RepairPlan(proposal, reports, self._after_ms, returned)
             proposal, down_ms, reasons = plan.topology, plan.down_ms, plan.reasons
-        if is_fresh and set(proposal.active()).isdisjoint([*facts.unreachable, *proposal.unstable]):
+        if set(proposal.active()).isdisjoint([*facts.unreachable, *proposal.unstable]):
             proposal.rebalance_if_due()
-        obstacles = plan_moves(proposal, facts)
-        if is_fresh:
-            self._announce(proposal, down_ms, reasons, obstacles)
+        self._announce(proposal, down_ms, reasons, plan_moves(proposal, facts))
         return proposal
 
     # --- reporting ---------------------------------------------------------------------------
@@ -161,9 +163,7 @@ class Planning:
         first = str(next(iter(obstacles.values()), ""))
         argv = [FINDINGS, json.dumps([[*down_ms.items()], [*reasons.items()], first]).encode()]
         self._handle_findings(self._view.own_number, argv, lambda _: None)
-        for peer in (
-            self._view.reachable_peers() if self._view.semantics >= REPAIR_SEMANTICS else ()
-        ):
+        for peer in self._view.reachable_peers():
             self._partitions.node_calls.notify(peer, argv)
 
     def _handle_findings(self, _: int, argv: Argv, answered: Answered) -> None:

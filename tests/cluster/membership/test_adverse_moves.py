@@ -208,3 +208,12 @@ def test_each_partition_has_its_keys_bytes_and_request_rate():
         assert (idle.keys, idle.calls_per_second, hot.keys, hot.calls_per_second) == (0, 0, 1, 3)
         assert hot.leader == id_of(cluster.leader_of(b"a"))
         assert hot.bytes > idle.bytes + 600_000
+
+
+def test_an_option_for_new_clusters_is_not_ignored_silently():
+    with SimulatedCluster() as cluster:
+        node = cluster.nodes[0]
+        node.kill()
+        node.machine.options["cluster-replication-factor"] = "2"
+        cluster.start(node)
+        assert "run respkv cluster replication-factor" in node.log_text()

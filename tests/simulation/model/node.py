@@ -22,6 +22,7 @@ from respkv.simulation.machines import addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
 from respkv.storage.damage import RecordDamaged
+from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import check_durable
@@ -105,6 +106,7 @@ class SimulatedNode(Machine):
         self.simulation.invariants.check_bootstrap(self)
         super()._join()
         self.simulation.repairs.watch(self)
+        watch_moves(self)
 
     def crash(self, power_loss: bool) -> None:
         """Add this process's counters to the totals, and crash it."""
