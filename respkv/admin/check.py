@@ -47,7 +47,7 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
         report(
             f"the cluster has {plural(len(active), 'active node')} for a replication factor of "
             f"{membership['copies']}",
-            "add a node, or lower the factor with respkv cluster replication-factor",
+            "add a new or drained node, or lower the factor with respkv cluster replication-factor",
         )
     if membership["crowded"]:
         report(

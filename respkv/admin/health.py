@@ -76,7 +76,7 @@ def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> lis
         problems.append(
             {
                 "what": f"{plural(count, 'partition')} {'is' if count == 1 else 'are'} under-replicated",
-                "do": "start any node that is down, and stop no other until the replicas are rebuilt",
+                "do": "stop no node until the replicas are rebuilt; if one is down, start it",
             }
         )
     for node_id, fields in infos.items():

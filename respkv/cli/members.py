@@ -134,6 +134,13 @@ def run_subcommand(
         if len(requests) > 1:  # a later request may be refused
             show(f"committed: {subcommand} {request[1]}")
     _show_plan(plan, membership, show)
+    if plan.get("left_out"):
+        show(f"some moves were left out: {plan['left_out']}")
+    if subcommand == "cancel" and plan["moves"]:
+        show(
+            "these moves go on, since they restore the replication factor. To stop them, change it "
+            "with respkv cluster replication-factor or, in replicated mode, remove the new node"
+        )
     for line in cancelled + _automatic_split(plan):
         show(line)
     if subcommand == "cancel" or options.no_wait:

@@ -11,14 +11,14 @@ def tolerance_warnings(before: Topology, after: Topology, down: Collection[int])
     `down` has the numbers of the members that are unreachable now.
     """
     warnings = []
-    for failed, when in (((), ""), (down, " while the unreachable nodes are down")):
+    cases = [((), " with all nodes up"), (down, " while the unreachable nodes are down")]
+    for failed, when in cases if down else [((), "")]:
         old, new = _failures_tolerated(before, failed), _failures_tolerated(after, failed)
         if new < old:
             warnings.append(
                 f"this change lowers the number of node failures that the cluster tolerates{when} "
                 f"from {old} to {new}"
             )
-            break
     if min(map(len, _replicas(after))) == 1 < min(map(len, _replicas(before))):
         warnings.append("this change leaves a single copy of the data, which one disk can lose")
     zones = [zone for zone in after.critical_zones() if zone not in before.critical_zones()]

@@ -66,7 +66,9 @@ def plan_moves(topology: Topology, facts: Facts) -> dict[int, Obstacle]:
 
 def why_no_destination(topology: Topology, facts: Facts, group: int, number: int) -> Obstacle:
     """Return why the planner has given a node no replica of a group."""
-    return _Planner(topology, facts).why_none_of(group, [number])
+    planner = _Planner(topology.copy(), facts)
+    planner.run()  # reserves the room for the other moves
+    return planner.why_none_of(group, [number])
 
 
 class _Planner:
@@ -151,7 +153,9 @@ class _Planner:
             self._add(group, chosen, [at for at in dead if at in self._active], size, size)
         self._add(group, chosen, new, size, per_zone)
         obstacle = self._why_no_other(group, chosen) if len(chosen) < due else None
-        self._add(group, chosen, live, due, size)
+        # Nodes may have been removed since a drain began, which is no reason to drop a live replica.
+        factor = due if group == METADATA else topology.replication_factor
+        self._add(group, chosen, live, factor, factor)
         self._add(group, chosen, [at for at in dead if at in self._active], due, size)
         self._add(group, chosen, new, due, size)
         # A dead voter of a node under repair only enlarges the quorum, unless too few would remain.

@@ -256,7 +256,7 @@ class Topology:
                     node_ids[number] for number in place.wanted if number not in place.voters
                 ]
                 for partition, place in self.moving().items()
-                if partition != METADATA
+                if partition != METADATA and set(place.wanted) != set(place.voters)
             },
             "leaving": [
                 each.member.node_id for each in self.members.values() if each.state == LEAVING

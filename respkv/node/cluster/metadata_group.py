@@ -295,10 +295,24 @@ class MetadataGroup:
             topology.plan_splits(_number(args[0]))
         elif subcommand == "CANCEL":
             topology.cancel()
+        desired = topology.plan()["moves"] if subcommand in ("ADD", "REBALANCE") else {}
         obstacles = self.plan(topology, request.reports)
         if held := [obstacles[group] for group in needed if group in obstacles]:
             raise refusal(f"the replicas cannot move: {held[0]}")
+        if reason := self._why_left_out(topology, desired, request.reports):
+            result["left_out"] = reason
         return result if subcommand == "REPLACE" else result | topology.plan()
+
+    def _why_left_out(
+        self, planned: Topology, moves: dict[str, list[str]], reports: dict[int, NodeReport]
+    ) -> str:
+        """Return why the planner has dropped the first of these moves that it has; else empty."""
+        for partition, node_ids in moves.items():
+            for number in map(planned.number_of, node_ids):
+                if number not in planned.placements[int(partition)].target():
+                    facts = self.planning.reports.facts(self.topology, reports, True)
+                    return str(why_no_destination(planned, facts, int(partition), number))
+        return ""
 
     def _release(self, topology: Topology, id_or_address: str, is_removal: bool) -> list[int]:
         """Drain or remove a node; return the groups that must hand its replicas over first."""
@@ -410,9 +424,9 @@ class MetadataGroup:
                     for number in left
                     if number in topology.members and number not in up
                 ]
+                cause = f"{', '.join(down)} is also unreachable" if down else "it needs this node"
                 raise refusal(
-                    f"partition {partition} would have no quorum: "
-                    f"{', '.join(down) or 'another voter'} is also unreachable. "
+                    f"partition {partition} would have no quorum: {cause}. "
                     f"Start that node first. If its data is lost too, {LOST_QUORUM_ADVICE}"
                 )
 

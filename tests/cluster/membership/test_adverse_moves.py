@@ -217,3 +217,17 @@ def test_an_option_for_new_clusters_is_not_ignored_silently():
         node.machine.options["cluster-replication-factor"] = "2"
         cluster.start(node)
         assert "run respkv cluster replication-factor" in node.log_text()
+
+
+def test_add_says_why_a_node_gets_nothing():
+    with SimulatedCluster(*FOUR, count=4) as cluster:
+        asked, *_, full = cluster.nodes
+        fill(cluster, size=100_000)
+        order(asked, "DRAIN", id_of(full))
+        wait(cluster, lambda: not members(asked)["moving"])
+        cluster.advance(3)
+        full.machine.disk.capacity = full.machine.disk.used + 500_000
+        reply = order(asked, "ADD", id_of(full))
+        assert "disk space" in reply["left_out"]
+        assert id_of(full) not in str(reply["moves"])
+        assert all(reply["moves"].values())

@@ -56,7 +56,7 @@ def test_a_change_counts_the_nodes_that_are_down_and_is_logged() -> None:
         asked = cluster.running()[0]
         assert "is unreachable" in str(asked.call("RESPKV.MEMBERS", "MOVE", "0", empty))
         assert preview(asked, "REMOVE", empty) == []
-        warning = f"{LOWERS} from 1 to 0"
+        warning = f"{LOWERS} with all nodes up from 1 to 0"
         assert json.loads(asked.call("RESPKV.MEMBERS", "COPIES", "2"))["warnings"][0] == warning
         assert any(f"COPIES 2: {warning}" in node.log_text() for node in cluster.nodes)
 

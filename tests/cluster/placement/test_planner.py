@@ -94,6 +94,8 @@ def test_the_rules_hold(nodes, zones, version, history):
         for group, placement in topology.placements.items():
             assert (group in obstacles) == topology.is_misplaced(group) or group == METADATA
             voters = walk(topology, placement, up)
+            kept = min(len(up.intersection(placement.voters)), topology.replication_factor)
+            assert len(up.intersection(voters)) >= kept or group == METADATA
             assert set(voters) == set(placement.target())
             if group % 10 in finished:
                 placement.apply_report(placement.config_epoch + 1, voters, list(topology.members))
@@ -149,3 +151,12 @@ def test_only_a_cluster_that_has_lost_nodes_is_under_replicated():
     topology.remove(3, is_lost=True)
     move_all(topology)
     assert topology.under_replicated([1, 2]) == topology.partitions
+
+
+def test_a_drain_keeps_its_replicas_once_too_few_nodes_remain():
+    topology = topology_of(4)
+    held = topology.replica_counts()[4]
+    topology.drain(4)
+    topology.remove(3, is_lost=True)
+    assert "too few nodes" in str(plan_moves(topology, facts_of(topology)))
+    assert topology.replica_counts()[4] == held
