@@ -20,6 +20,7 @@ SERIES = {  # the first value and the step: in a failing deployment, and in a he
     "redis_memory_used_bytes": ("99+0", "1+0"),
     "redis_memory_max_bytes": ("100+0", "100+0"),
     "respkv_partitions_without_leader": ("1+0", "0+0"),
+    "respkv_under_replicated_partitions": ("1+0", "0+0"),
     "respkv_alarms": ("1+0", "0+0"),
     "respkv_raft_lag_seconds": ("99+0", "0+0"),
     "respkv_raft_elections_total": ("0+1", "0+0"),

@@ -44,6 +44,9 @@ def test_a_standalone_server_is_one_node_with_one_partition(server: ServerProces
             "slots": [[0, 16383]],
             "leader": node["id"],
             "term": found["partitions"][0]["term"],
+            "keys": 1,
+            "bytes": found["partitions"][0]["bytes"],
+            "calls_per_second": found["partitions"][0]["calls_per_second"],
             "followers": [],
         }
     ]

@@ -237,7 +237,7 @@ def test_a_damaged_page_costs_only_its_collection(server: ServerProcess, write: 
         assert client.pipeline(("RPUSH", "queue", *jobs), "SAVE") == [len(jobs), b"OK"]
     restart_damaged(server, b"<job 0>" if write.startswith("LPOP") else b"<job 9000>")
     with Client(server.port) as client:
-        script = ("EVAL", "return redis.call('LSET', KEYS[1], 9000, 'x')", 1, "queue")
+        script = ("EVAL", "return redis.call('LSET', KEYS[1], 9000, 'x')", "1", "queue")
         reply = client.pipeline(script if write == "EVAL" else write)[0]
         assert "The value of key 'queue' is lost" in str(reply)
         assert is_lost(client.call("RPUSH", "queue", "x"), "queue")

@@ -146,8 +146,10 @@ def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
         first, second, lost = local_cluster.nodes
         lost.kill()
         local_cluster.wait_ready()
-        refused = cluster_cli(first, "copies", "2")
-        assert "is unreachable. Start that node, or use" in refused.stderr
+        assert "partitions are under-replicated" in cluster_cli(first, "check").stdout
+        listed = cluster_cli(first, "partitions", "--list").stdout.splitlines()
+        assert listed[0].split()[:5] == ["partition", "slots", "keys", "size", "requests/s"]
+        assert [f"{address(lost)} down" in line for line in listed[1:]] == [True] * 6
         assert f"{address(lost)}: repair " in cluster_cli(second, "status").stdout
         local_cluster.nodes.remove(lost)
         removed = cluster_cli(first, "remove", address(lost))
