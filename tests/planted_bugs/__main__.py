@@ -72,7 +72,8 @@ def find_catches(bug: PlantedBug, seeds: int, catches: int) -> list[Catch]:
         InvalidBug: the run failed for another reason than the bug.
     """
     if bug.test:
-        command = ["pytest", "-q", "-p", "no:cacheprovider", bug.test]
+        command = ["pytest", "-qx", "-p", "no:cacheprovider", "--hypothesis-profile", "unshrunk"]
+        command.append(bug.test)
     else:
         command = [*(GRAY if bug.scenario else bug.simulation).split(), "--jobs", "1"]
         command += ["--seeds", f"1..{seeds}", "--failures", f"{catches}"]
