@@ -12,6 +12,7 @@ x-node: &node
 
 # Three nodes in replicated mode: docker compose up one-1 one-2 one-3. Any client can use any node, at
 # one-1:6379 and so on, or from the host at 127.0.0.1, ports 6389 to 6391.
+# To stop them: docker compose --profile one-server down
 x-one: &one
   <<: *node
   profiles: ["one-server"]
@@ -22,7 +23,10 @@ x-one: &one
 services:
   # Builds the image for all other services, and exits. Concurrent builds of one tag would fail.
   build-image:
-    build: .
+    build:
+      context: .
+      args:
+        RESPKV_COMPILE: "${RESPKV_COMPILE:-1}" # pgo: the release build, which takes much longer
     image: respkv
     pull_policy: never
     command: ["--version"]

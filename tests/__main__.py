@@ -46,6 +46,7 @@ GROUPS = {
         "soak": "tests.processes.soak",
         "backup-moments": "tests.backup.moments",
         "migration-rounds": "tests.migration.rounds",
+        "first-start-rounds": "tests.migration.first_start_rounds",
         "tool-pairs": "tests.processes.tool_pairs.rounds",
         "features-together": "tests.processes.features_together.rounds",
         "deploy": "tests.deploy.__main__",

@@ -7,8 +7,10 @@ import socket
 import time
 
 from respkv.cli.suggestions import parse_options
+from respkv.config import Config
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
+from respkv.node.host.memory_limit import least_limit_bytes
 from respkv.system import system
 from respkv.system.portable import UNKNOWN_FREE_BYTES
 
@@ -77,6 +79,12 @@ def _check_files() -> _Finding:
     return _Finding("open files allowed", str(limit), advice)
 
 
+def _check_memory() -> _Finding:
+    limit, least = system.group_memory_limit(), least_limit_bytes(Config())
+    advice = f"raise the limit to at least {least >> 20} MiB" if 0 < limit < least else ""
+    return _Finding("memory limit", f"{limit >> 20} MiB" if limit else "none", advice)
+
+
 def _check_clock() -> _Finding:
     year = time.gmtime().tm_year
     advice = "" if 2024 <= year < 2100 else "set the clock: key expiry depends on it"
@@ -108,6 +116,7 @@ def doctor(arguments: list[str]) -> int:
     findings = [
         *_check_directory(options.dir),
         _check_files(),
+        _check_memory(),
         _check_clock(),
         _check_port(options.port),
     ]

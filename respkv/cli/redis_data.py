@@ -1,4 +1,4 @@
-"""Refuses to start in a redis-server's data directory, and explains how to migrate the data."""
+"""Refuses to start a node with peers on a redis-server's files, and says how to migrate them."""
 
 import os
 import shlex

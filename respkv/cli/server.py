@@ -3,6 +3,7 @@
 import errno
 import logging
 import os
+import shlex
 import signal
 import sys
 import time
@@ -23,13 +24,20 @@ from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
+from respkv.migration.errors import MigrationError
+from respkv.migration.first_start.phases import preparation
 from respkv.network.listener import check_can_listen
 from respkv.node.acl.files import UsersFile, declared_users
-from respkv.node.host.container_address import record_address
+from respkv.node.host.container_address import image_volume, record_address
 from respkv.node.host.huge_pages import apply_disable_thp
 from respkv.node.host.logging_setup import start_logging
-from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
+from respkv.node.host.option_warnings import (
+    warn_of_appendfsync,
+    warn_of_empty_secret,
+    warn_of_no_password,
+)
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
+from respkv.node.serve import Serve
 from respkv.node.serve import serve as serve_node
 from respkv.node.shared_settings import has_stored_password
 from respkv.system import system
@@ -60,7 +68,7 @@ def parse_arguments(arguments: list[str]) -> Config:
     return config
 
 
-def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -> int:
+def server(arguments: list[str], serve: Serve = serve_node) -> int:
     """Serve until SIGTERM; return 0 if all writes were synced. Tests pass their own `serve`."""
     if arguments in (["--version"], ["-v"], ["-V"]):
         print_version()
@@ -105,15 +113,12 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -
     # After `respkv cluster grow`, only the data directory shows that the server is a member.
     if is_multi_node(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
         warn_of_empty_secret(config, bool(requires_auth))
-    if not (config["protected-mode"] or requires_auth or is_loopback(config)):
-        logging.getLogger("respkv").warning(
-            "no password is set: anyone who can reach this port can read and modify all data; set "
-            "requirepass, or allow only local clients (docker run -p 127.0.0.1:6379:6379)"
-        )
+    if not requires_auth:
+        warn_of_no_password(config)
     if serve is serve_node:  # not an embedded node
         record_address(config)
     if config["processes"]:
-        return _exit_status(partial(_supervise, config))
+        return _exit_status(partial(_supervise, config), config["dir"])
     return _run_node(config, serve)
 
 
@@ -135,16 +140,18 @@ def _supervise(config: Config) -> int:
     return supervisor.run()
 
 
-def _run_node(config: Config, serve: Callable[[Config], None]) -> int:
+def _run_node(config: Config, serve: Serve) -> int:
     def run() -> int:
-        refuse_redis_data(config)
+        if is_multi_node(config):
+            refuse_redis_data(config)
         refuse_process_directories(config["dir"])
+        prepare = preparation(config)
         _check_http_port(config)
         _daemonize(config)
-        serve(config)
+        serve(config, prepare=prepare)
         return 0
 
-    return _exit_status(run)
+    return _exit_status(run, config["dir"])
 
 
 def _daemonize(config: Config) -> None:
@@ -152,7 +159,7 @@ def _daemonize(config: Config) -> None:
         system.daemonize()
 
 
-def _exit_status(run: Callable[[], int]) -> int:
+def _exit_status(run: Callable[[], int], directory: str) -> int:
     """Return the result of `run`, or log the error that it raises and return the status for it."""
     try:
         return run()
@@ -164,13 +171,14 @@ def _exit_status(run: Callable[[], int]) -> int:
         LogDamaged,
         UnknownFormat,
         ForeignDirectory,
+        MigrationError,
         LogFailed,
         InvariantViolation,
     ) as error:
         logging.getLogger("respkv").critical("%s", error)
         return 1
     except OSError as error:
-        logging.getLogger("respkv").critical("%s", _describe_os_error(error))
+        logging.getLogger("respkv").critical("%s", _describe_os_error(error, directory))
         return 1
 
 
@@ -196,7 +204,23 @@ def _check_http_port(config: Config) -> None:
         time.sleep(0.1)
 
 
-def _describe_os_error(error: OSError) -> str:
+def _describe_os_error(error: OSError, directory: str) -> str:
     if error.filename is None:
         return str(error)
-    return f"{error.filename}: {error.strerror}; is --dir writable for this user?"
+    problem = f"{error.filename}: {error.strerror}"
+    directory = os.path.abspath(directory)
+    is_inside = f"{os.path.abspath(error.filename)}{os.sep}".startswith(directory + os.sep)
+    if error.errno == errno.EACCES and is_inside and hasattr(os, "getuid"):
+        return f"{problem}; {_ownership_advice(directory)}"
+    return f"{problem}; is --dir writable for this user?"
+
+
+def _ownership_advice(directory: str) -> str:
+    owner, quoted = f"{os.getuid()}:{os.getgid()}", shlex.quote(directory)
+    command = (
+        f"mkdir -p {quoted} && " * (not os.path.exists(directory)) + f"chown -R {owner} {quoted}"
+    )
+    advice = f"make --dir writable for this user by running as root: {command}"
+    if volume := image_volume():
+        advice += f" (on the host, name the directory that is mounted at {volume})"
+    return advice

@@ -84,6 +84,7 @@ class Config:
         self.declares_users = False  # False if the only `user` line just sets a password
         self.given: set[str] = set()  # options that some source has set, even to the default
         self.given_after_file: set[str] = set()  # those that the environment or a flag has set
+        self.lowered: dict[str, str] = {}  # defaults that this machine's limits have replaced
         self.configured: dict[str, str] = {}  # the shared options among them, with their values
         # The hash of the requirepass that the log holds, or b"" for none, while that is in effect.
         # The option itself is then empty, unless this node knows the password.
@@ -137,6 +138,12 @@ class Config:
         self._store({option: self._completed(option, value)}, {option: " ".join(arguments)})
         self.given.add(option.name)
         self.note_configured(option.name)
+
+    def lower_default(self, name: str, size: int) -> None:
+        """Use `size` for an option that no source has set. CONFIG REWRITE does not store it."""
+        if name not in self.given and size < self[name]:
+            self.apply([(OPTIONS[name], str(size))])
+            self.lowered[name] = self.text(name)
 
     def note_configured(self, name: str) -> None:
         """Record that the next start will read an option's current value from its sources."""

@@ -255,7 +255,8 @@ _OPTIONS: Final = (
         "128mb",
         parsers.size(),
         True,
-        "memory for recently used values; the others are read from the data directory",
+        "memory for recently used values; the others are read from the data directory. A container's "
+        "memory limit may lower the default",
     ),
     Option(
         "disable-thp",
@@ -333,7 +334,7 @@ _OPTIONS: Final = (
         "yes",
         parsers.yes_no,
         True,
-        "accepted and ignored; the write-ahead log is always enabled",
+        "chooses which files of Redis a first start imports; the write-ahead log is always enabled",
         is_inert=True,
     ),
     Option(

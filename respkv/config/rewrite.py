@@ -41,7 +41,11 @@ def rewritten(config: Config, content: bytes, users: list[bytes] | None = None) 
     changed = [
         to_bytes(config.line(name))
         for name in OPTIONS
-        if name not in seen and (name in config.included or config.text(name) != default.text(name))
+        if name not in seen
+        and (
+            name in config.included
+            or config.text(name) != config.lowered.get(name, default.text(name))
+        )
     ]
     for name, option in OPTIONS.items():
         if option.adds and name in config.included and config.text(name):

@@ -20,11 +20,11 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import CancelledError
+from functools import partial
 from typing import IO, Any, Final
 
 from respkv.cli.server import server
 from respkv.commands.table import resolve_logged
-from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
@@ -184,10 +184,8 @@ def main() -> int:
         run = ControlHandler(node, faults).run
         threading.Thread(target=run, args=(requests, replies), daemon=True).start()
 
-    def serve_with_faults(config: Config) -> None:
-        serve(config, FullDisk(RealFileSystem(), lambda: faults.disk_is_full), begun=begun)
-
-    return server(arguments, serve_with_faults)
+    disk = FullDisk(RealFileSystem(), lambda: faults.disk_is_full)
+    return server(arguments, partial(serve, fs=disk, begun=begun))
 
 
 if __name__ == "__main__":

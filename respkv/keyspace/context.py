@@ -8,7 +8,7 @@ from respkv.semantics import SEMANTICS
 class Effects:
     """Records a command before it runs, so that replicas run the command and not the script."""
 
-    refuses_growth: bool  # refuse commands that need memory: `maxmemory` is reached
+    growth_refusal: bytes  # the error line for commands that need memory, while it is full
 
     def add(self, db: int, argv: list[bytes]) -> None:
         """Record a command that is about to run in database `db`.

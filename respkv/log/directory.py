@@ -66,6 +66,13 @@ def _version_of(fs: FileSystem, directory: str) -> bytes:
     return _VERSION if has_snapshots else CHECKPOINTS_VERSION
 
 
+def has_had_log(fs: FileSystem, directory: str) -> bool:
+    """Return whether a server has ever created its log in this directory."""
+    return bool(segment_names(fs, directory)) or any(
+        name == _IDENTITY or name.startswith(STATE_PREFIXES) for name in fs.names(directory)
+    )
+
+
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
     """Refuse a directory whose log has been lost (rule 5 in DESIGN.md).
 

@@ -185,7 +185,12 @@ def _content(reader: KeyReader, key: bytes, dumped: Dumped | None, now_ms: int) 
         return None
     if kind := unsupported_kind(dumped[0]):
         return kind, dumped[0]
-    name, content = reader.value_of(key, dumped[0])
+    return comparable(reader.value_of(key, dumped[0]), now_ms)
+
+
+def comparable(value: Neutral, now_ms: int) -> Neutral | None:
+    """Return what two copies of a value have in common; None if all its fields have expired."""
+    name, content = value
     if name == "string" and content[:4] == b"HYLL" and len(content) > HEADER_BYTES:
         with suppress(CommandError, ValueError):  # its bytes depend on options, and on PFCOUNT
             return name, [registers_of(content)]

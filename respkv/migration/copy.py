@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, Any, Final, TypeAlias
 
 from respkv.backup.progress import progress_bar
 from respkv.migration.errors import BadFile, ImportEnded, MigrationError, shown
@@ -31,6 +31,8 @@ UNREAD_INDEXES: Final = (
     "the search indexes in the snapshot are not imported{}: create them again with FT.CREATE, or "
     "import from the running server"
 )
+
+NewBar: TypeAlias = Callable[[str, int, str], Any]  # like `progress_bar`
 
 
 class _File:
@@ -70,6 +72,7 @@ def import_files(
     request: Request,
     is_dry_run: bool,
     report: Callable[[Inventory], None],
+    new_bar: NewBar = progress_bar,
 ) -> Inventory:
     """Check all files, report what they hold, and then write it.
 
@@ -80,14 +83,14 @@ def import_files(
         try:
             files = [_opened(each, resources) for path in paths for each in files_at(path)]
             deployment.check_usable(request)
-            inventory = _inspect(files, deployment, request)
+            inventory = _inspect(files, deployment, request, new_bar)
             if inventory.commands and len(paths) > 1:
                 raise MigrationError("an AOF cannot be combined with others: import RDB files")
             report(inventory)
             inventory.check(deployment)
             if not is_dry_run:
                 with _importing(deployment, request, inventory) as batches:
-                    _write(files, batches, inventory, replaces=len(paths) > 1)
+                    _write(files, batches, inventory, new_bar, replaces=len(paths) > 1)
         except BrokenPipeError:
             raise
         except OSError as error:
@@ -101,10 +104,12 @@ def _opened(path: Path, resources: ExitStack) -> _File:
     return _File(resources.enter_context(path.open("rb")), path)
 
 
-def _inspect(files: list[_File], deployment: Deployment, request: Request) -> Inventory:
+def _inspect(
+    files: list[_File], deployment: Deployment, request: Request, new_bar: NewBar
+) -> Inventory:
     inventory = Inventory(request, time_ms_of(deployment.router.call(b"TIME")))
     doubts = Unsupported()  # reported after the replay, which finds more of them
-    with progress_bar("checking", sum([file.size for file in files]), "B") as bar:
+    with new_bar("checking", sum([file.size for file in files]), "B") as bar:
         for file in files:
             inventory.add(file.records(inventory.unsupported, bar.update))
             inventory.libraries += len(file.libraries)
@@ -120,10 +125,12 @@ def _inspect(files: list[_File], deployment: Deployment, request: Request) -> In
     return inventory
 
 
-def _write(files: list[_File], batches: Batches, inventory: Inventory, replaces: bool) -> None:
+def _write(
+    files: list[_File], batches: Batches, inventory: Inventory, new_bar: NewBar, replaces: bool
+) -> None:
     skipped = Unsupported()  # reported already
     doubts = Unsupported()
-    with progress_bar("importing", sum([file.size for file in files]), "B") as bar:
+    with new_bar("importing", sum([file.size for file in files]), "B") as bar:
         for file in files:
             write_keys(batches, file.records(skipped, bar.update), inventory.expired_ms, replaces)
             write_libraries(batches, file.libraries)

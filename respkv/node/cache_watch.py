@@ -39,7 +39,8 @@ REMEMBERED_SECONDS: Final = 3_600  # advice that returns sooner is not logged ag
 def memory_beside(cache_bytes: int) -> int:
     """Return the memory that this process can have for a cache that now takes `cache_bytes`."""
     other_bytes = max(system.resident_bytes() - cache_bytes, 0)
-    return int(MEMORY_SHARE_MAX * system.memory_limit_bytes()) - other_bytes
+    limit_bytes = system.group_memory_limit() or system.memory_bytes()
+    return int(MEMORY_SHARE_MAX * limit_bytes) - other_bytes
 
 
 class CacheWatch:

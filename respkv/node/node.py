@@ -36,6 +36,7 @@ from respkv.node.clients.wait_aof import FsyncChecks
 from respkv.node.cluster_service import ClusterService, Mode, Standalone
 from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
+from respkv.node.host.memory_limit import MemoryLimit
 from respkv.node.process_service import ProcessService
 from respkv.node.pubsub.broker import Notifier, PubSub
 from respkv.node.pubsub.keyspace_notifications import Notifications
@@ -186,6 +187,7 @@ class Node:
         )
         self.script_control = ScriptControl(runtime, self.replicas, keyless)
         self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
+        self.memory_limit = MemoryLimit(config, 0)  # `Process` knows the real one
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         runtime.notifier = Notifier(self.pubsub, self._keys_changed)
         runtime.send_messages, runtime.on_end_of_turn = self._send_messages, self._end_turn

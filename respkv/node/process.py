@@ -41,7 +41,9 @@ from respkv.node.host.huge_pages import keep_using_huge_pages
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
+from respkv.node.host.memory_limit import MemoryLimit
 from respkv.node.host.open_files import fit_clients, record_files_max
+from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import watch
 from respkv.node.info.stats import take_sample
@@ -58,6 +60,7 @@ from respkv.node.runtime.no_peers import NoPeers
 from respkv.node.runtime.packer import keep_packing
 from respkv.node.search.scheduler import SearchScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
+from respkv.replica.admission import PENDING_BYTES_MAX
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
@@ -92,11 +95,14 @@ class Process:
         config: Config,
         syncer: Syncer,
         fs: FileSystem,
+        prepare: Preparation | None = None,
     ) -> None:
         self._config = config
+        self._prepare = prepare
         if config["cluster-enabled"]:
             config.set("databases", "1", "cluster mode")
         fit_clients(config)
+        self._memory_limit = MemoryLimit(config, system.group_memory_limit())
         self._log_open = False
         self._unix_server: SocketAcceptor | None = None
         self._supervisor = ServiceManager(config)
@@ -119,9 +125,11 @@ class Process:
         self._runtime = NodeRuntime(self._loop, wal, syncer)
         storage = self._runtime.storage = NodeStorage(fs, self._directory)
         storage.trim_cache(config["cache-memory"])
+        storage.pending_bytes_max = self._memory_limit.buffer_bytes(PENDING_BYTES_MAX)
         self.node = node = Node(
             config, self, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
+        node.memory_limit = self._memory_limit
         node.users.hash_logins.use_token(secrets.token_hex(32))
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         node.backups = BackupService(config, self._runtime, node.replicas, node.snapshot_managers)
@@ -169,6 +177,7 @@ class Process:
     def on_config_changed(self) -> None:
         """Apply the log level, the fsync policy, the announced addresses and the HTTP options."""
         apply_log_level(self._config)
+        self._memory_limit.config_changed()
         self._runtime.storage.volume.open_files_max = record_files_max(self._config)
         if self._log_open:
             self._log_writer.wait_for_sync = self._config["appendfsync"] == "always"
@@ -304,6 +313,9 @@ class Process:
         cluster.start_from_standalone(self.node.replica, manager)
 
     async def _load_and_tick(self, opening: Steps[Wal]) -> None:
+        if self._prepare is not None and self.node.progress is not None:
+            await run_preparation(self._prepare, self.node.progress)
+            self.node.progress = LoadingProgress(self._directory)
         try:
             await self._load(opening)
         except LogDamaged as damage:
@@ -380,6 +392,7 @@ class Process:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
         await self._log_database_count()
         self._disk_space.tick()  # the first write may need all of the disk
+        self._memory_limit.tick(self.node.replicas(), self.node.memory)
         self._ready()
 
     async def _log_database_count(self) -> None:
@@ -512,6 +525,7 @@ class Process:
             is_long = self._wal.bytes_held() > self._config["log-bytes-max"] // 2
             self._runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
             self.node.checkpoints.tick()
+            self._memory_limit.tick(self.node.replicas(), self.node.memory)
             self._runtime.storage.tick(self._config["cache-memory"])
             self.node.cache_advice_bytes = self._cache_watch.tick(self._config["cache-memory"])
             # A fast writer fills a segment within a second. A full disk is retried once a second.

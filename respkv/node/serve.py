@@ -2,10 +2,12 @@
 
 import asyncio
 from collections.abc import Callable
+from typing import Protocol
 
 from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
+from respkv.node.host.preparation import Preparation
 from respkv.node.node import Node
 from respkv.node.process import Process
 from respkv.node.runtime.fsync import Syncer
@@ -13,14 +15,22 @@ from respkv.node.runtime.fsync_process import SyncHelper
 from respkv.system import system
 
 
+class Serve(Protocol):
+    """`serve`, or a function that calls it with further arguments."""
+
+    def __call__(self, config: Config, *, prepare: Preparation | None) -> None: ...
+
+
 def serve(
     config: Config,
     fs: FileSystem | None = None,
     datasync: Callable[[int], None] = system.datasync,
     begun: Callable[[Node], None] = lambda _: None,
+    prepare: Preparation | None = None,
 ) -> None:
     """Run a node until it is stopped. `begun` is called on the event loop before loading starts.
 
+    `prepare` runs once the directory is locked and the ports are open, and before the log is read.
     Tests inject disk faults through `fs`, and through `datasync`, which syncs the WAL.
 
     Raises:
@@ -31,7 +41,7 @@ def serve(
     files = RealFileSystem() if fs is None else fs
 
     async def main() -> None:
-        process = Process(config, syncer, files)
+        process = Process(config, syncer, files, prepare)
         begun(process.node)
         await process.run()
 

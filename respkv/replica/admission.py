@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.commands.common.value_keys import value_keys
 from respkv.commands.cost import estimate_cost, padded_length, renamed_key
-from respkv.commands.table import DENYOOM, EXPANDS, FREES, WRITE, Argv, Command, lookup
+from respkv.commands.table import DENYOOM, EXPANDS, FREES, WRITE, Argv, Command, keys_of, lookup
 from respkv.errors import CommandError, Discarded
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
@@ -65,7 +65,8 @@ class Refusals:
         # The error line while all writes are refused.
         self.all_writes = b""
         self.allows_freeing = False  # exempts writes that free space from `all_writes`
-        self.growth = False  # commands that may allocate memory (DENYOOM) are refused
+        self.growth = b""  # the error line while commands that may allocate memory are refused
+        self.allows_updates = False  # exempts commands whose keys all exist from `growth`
         self.busy = b""  # the error line while a script runs long or a follower's disk hangs
 
     def refuse_writes(self, error_line: bytes, allows_freeing: bool = False) -> None:
@@ -77,9 +78,10 @@ class Refusals:
         self.allows_freeing = allows_freeing
         self._update_flags()
 
-    def refuse_growth(self, refuses: bool) -> None:
-        """Start or stop refusing commands that may allocate memory."""
-        self.growth = refuses
+    def refuse_growth(self, error_line: bytes, allows_updates: bool) -> None:
+        """Refuse DENYOOM commands with this error line; an empty line accepts them again."""
+        self.growth = error_line
+        self.allows_updates = allows_updates
         self._update_flags()
 
     def refuse_all(self, error_line: bytes) -> None:
@@ -91,12 +93,16 @@ class Refusals:
         """Return whether a command with these flags is accepted although writes are refused."""
         return self.allows_freeing and flags & FREES != 0 and not self.busy
 
+    def refuses_only_new_keys(self) -> bool:
+        """Return whether a command whose keys all exist is accepted, and no other that grows."""
+        return self.allows_updates and self.flags == DENYOOM
+
     def error_line_for(self, flags: int, otherwise: bytes) -> bytes:
         """Return the error line for a command with these flags, or `otherwise` if none applies."""
         if self.busy:
             return self.busy
         if self.growth and flags & DENYOOM:
-            return OUT_OF_MEMORY
+            return self.growth
         return self.all_writes or otherwise
 
     def _update_flags(self) -> None:
@@ -123,6 +129,12 @@ def _held_bytes(keyspace: Keyspace, db: int, key: bytes) -> int:
     except RecordDamaged:
         return 0  # the command will run on a repaired state
     return 0 if value is None else unpacked_memory_of(key, value)
+
+
+def has_all_keys(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> bool:
+    """Return whether a call names keys, all of which exist."""
+    keys = keys_of(command, argv)
+    return bool(keys) and all([_held_bytes(keyspace, db, key) for key in keys])
 
 
 class CostEstimator:

@@ -31,6 +31,7 @@ from respkv.keyspace.eviction import (
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import pack_some
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
+from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.core.base import internal_command
 from respkv.replica.replica import Replica
 from respkv.storage.damage import RecordDamaged
@@ -77,7 +78,10 @@ class MemoryGuard:
         self.limit_bytes = 0
         self.policy = NO_EVICTION
         self.samples = 5
-        self.refuses = False  # whether commands that may need memory are refused
+        self.refusal = b""  # the error line while commands that may need memory are refused
+        self._is_above_limit = False
+        self._new_keys_refusal = b""
+        self._allows_updates = False
         self.peak_bytes = 0
         self.unpacked_surplus = 0  # values that must still be packed to get below the limit
         self._replicas = replicas
@@ -233,11 +237,21 @@ class MemoryGuard:
             )
         return total
 
-    def _refuse(self, refuses: bool) -> None:
-        if refuses or self.refuses:
-            self.refuses = refuses
+    def refuse_new_keys(self, error_line: bytes, allows_updates: bool) -> None:
+        """Refuse growth whatever maxmemory is, until `error_line` is empty.
+
+        With `allows_updates`, a single command whose keys all exist is still accepted.
+        """
+        self._new_keys_refusal, self._allows_updates = error_line, allows_updates
+        self._refuse(self._is_above_limit)
+
+    def _refuse(self, is_above_limit: bool) -> None:
+        self._is_above_limit = is_above_limit
+        refusal = OUT_OF_MEMORY if is_above_limit else self._new_keys_refusal
+        if refusal or self.refusal:
+            self.refusal = refusal
             for replica in self._replicas():
-                replica.refusals.refuse_growth(refuses)
+                replica.refusals.refuse_growth(refusal, self._allows_updates and not is_above_limit)
 
 
 def _may_remove(replica: Replica) -> bool:

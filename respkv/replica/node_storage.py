@@ -7,6 +7,7 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv.replica.admission import PENDING_BYTES_MAX
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 
@@ -22,6 +23,7 @@ class NodeStorage:
         self.volume.reads_ahead = False
         self.prefetcher = Prefetcher(self.volume)
         self.budget = CacheBudget(0)
+        self.pending_bytes_max: int = PENDING_BYTES_MAX  # less under a memory limit
         # Whether the log is still short enough to be kept for followers that need it.
         self.waits_for_silent = False
         self.waits_for_lagging = False

@@ -7,7 +7,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
 from respkv.scripts.engine import engine
-from respkv.scripts.redis_call import OUT_OF_MEMORY, Caller
+from respkv.scripts.redis_call import Caller
 from respkv.scripts.shebang import ALLOW_OOM, COMPATIBLE, NO_CLUSTER, NO_WRITES, Program
 from respkv.wire.reply import Reply
 
@@ -36,11 +36,9 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
     if read_only and not flags & (COMPATIBLE | NO_WRITES):
         raise CommandError(b"ERR Can not execute a script with write flag using *_ro command.")
     effects = keyspace.context.effects
-    refuses_growth = (
-        effects is not None and effects.refuses_growth and not flags & (ALLOW_OOM | NO_WRITES)
-    )
-    if refuses_growth and not flags & COMPATIBLE:
-        raise CommandError(OUT_OF_MEMORY)
+    refusal = b"" if effects is None or flags & (ALLOW_OOM | NO_WRITES) else effects.growth_refusal
+    if refusal and not flags & COMPATIBLE:
+        raise CommandError(refusal)
     slot, counted_as = None, ""
     if keyspace.node.in_cluster:
         if flags & NO_CLUSTER:
@@ -52,6 +50,6 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
             keyspace.node.count_cross_slot(counted_as)
         else:
             slot = slot_of(argv[3]) if count else -1
-    caller = Caller(keyspace, read_only or flags & NO_WRITES != 0, refuses_growth, slot)
+    caller = Caller(keyspace, read_only or flags & NO_WRITES != 0, refusal, slot)
     caller.counted_as = counted_as
     return engine().run(program, keyspace, count, argv, caller)

@@ -46,7 +46,6 @@ from respkv.wire.streamed_reply import LONG_ITEMS, is_long
 
 NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
-OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 UNKNOWN: Final = b"ERR Unknown Redis command called from script"
 WRONG_ARITY: Final = b"ERR Wrong number of args calling Redis command from script"
 REFUSED: Final = {
@@ -112,15 +111,15 @@ class Caller:
     """
 
     def __init__(
-        self, keyspace: Keyspace, read_only: bool, refuses_growth: bool, slot: int | None
+        self, keyspace: Keyspace, read_only: bool, growth_refusal: bytes, slot: int | None
     ) -> None:
         self._keyspace = keyspace
         self._effects = keyspace.context.effects
         self._slot = slot
         self.counted_as = ""  # replicated mode: a key outside `slot` is allowed, and counted once
         self._read_only = read_only
-        self._refuses_growth = refuses_growth
-        self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
+        self._growth_refusal = growth_refusal
+        self._checked = (WRITE if read_only else 0) | (DENYOOM if growth_refusal else 0)
         self._wrote = False
         self._on_read = keyspace.context.on_script_read
         self._on_call = keyspace.node.on_script_call
@@ -183,8 +182,8 @@ class Caller:
             self._check_slot(command, argv)
         if flags & WRITE and self._read_only:
             raise CommandError(READ_ONLY)
-        if self._refuses_growth and flags & DENYOOM and not self._wrote:
-            raise CommandError(OUT_OF_MEMORY)
+        if self._growth_refusal and flags & DENYOOM and not self._wrote:
+            raise CommandError(self._growth_refusal)
         refuses_huge = keyspace.node.refuses_huge
         if (
             refuses_huge

@@ -22,6 +22,7 @@ from respkv.system.posix import Posix
 _libc: Final = ctypes.CDLL(None)
 _SYNC_FILE_RANGE_WRITE: Final = 2
 _PR_SET_PDEATHSIG: Final = 1
+_PR_SET_CHILD_SUBREAPER: Final = 36
 _PR_SET_THP_DISABLE: Final = 41
 _M_ARENA_MAX: Final = -8
 _MADV_COLLAPSE: Final = 25  # since Linux 6.1
@@ -87,6 +88,17 @@ class Linux(Posix):
     def exit_with_parent(self) -> None:
         _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
+    def adopt_orphans(self) -> None:
+        _libc.prctl(_PR_SET_CHILD_SUBREAPER, *map(ctypes.c_ulong, (1, 0, 0, 0)))
+
+    def children(self) -> list[int]:
+        found = []
+        for name in filter(str.isdigit, os.listdir("/proc")):
+            with suppress(OSError), open(f"/proc/{name}/stat", "rb") as file:
+                if file.read().rpartition(b")")[2].split()[1:2] == [b"%d" % os.getpid()]:
+                    found.append(int(name))
+        return found
+
     def volunteer_for_oom_kill(self) -> None:
         with suppress(OSError), open("/proc/self/oom_score_adj", "wb") as file:
             file.write(b"1000")
@@ -109,8 +121,10 @@ class Linux(Posix):
         except OSError:
             return b""
 
-    def memory_limit_bytes(self) -> int:
-        return min([self.memory_bytes(), *cgroup_memory_limits()])
+    def group_memory_limit(self) -> int:
+        return min(
+            [each for each in cgroup_memory_limits() if each < self.memory_bytes()], default=0
+        )
 
     def share_heap(self) -> None:
         # glibc has up to eight arenas a core, and each keeps its threads' largest freed buffers.

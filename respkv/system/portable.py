@@ -132,6 +132,13 @@ class System(ABC):
     def exit_with_parent(self) -> None:
         """Have this process killed when its parent exits, if supported."""
 
+    def adopt_orphans(self) -> None:
+        """Become the parent of each descendant whose own parent exits, if supported."""
+
+    def children(self) -> list[int]:
+        """Return the process ids of this process's children; empty: unknown."""
+        return []
+
     def lower_priority(self, niceness: int) -> None:
         """Lower this process's scheduling priority."""
 
@@ -175,9 +182,9 @@ class System(ABC):
         """Return how much memory the machine has; 0: unknown."""
         return 0
 
-    def memory_limit_bytes(self) -> int:
-        """Return the machine's memory, or a lower limit on this process's group; 0: unknown."""
-        return self.memory_bytes()
+    def group_memory_limit(self) -> int:
+        """Return the limit on this process's group, if it is below the machine's memory; else 0."""
+        return 0
 
     def share_heap(self) -> None:
         """Make all threads allocate from one heap; call it before any thread starts."""

@@ -1,4 +1,4 @@
-"""The server refuses a redis-server's data directory, and prints a working migration command."""
+"""A node with peers refuses a redis-server's files, and prints a working migration command."""
 
 import shlex
 import subprocess
@@ -34,6 +34,7 @@ def test_the_printed_command_migrates_redis_data(tmp_path: Path, password: str) 
                 client.rpush("list", "a", "b")
                 client.save()
         server = ServerProcess(directory, "--requirepass", password)
+        server.options += ("--cluster-peers", f"127.0.0.1:{server.port}")
         server.launch()
         assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         log = server.log.read_text()
@@ -59,6 +60,7 @@ def test_aof_files_and_renamed_dumps_are_detected(tmp_path: Path, name: str) -> 
         server.start()  # starts, because the directory has a WAL
         assert server.ask(b"GET a") == b"$1\r\n1\r\n"
         assert server.stop() == 0
+        server.options += ("--cluster-enabled", "yes")
         for file in server.directory.glob("wal-*"):
             file.unlink()
         server.launch()

@@ -133,7 +133,7 @@ class Served(Server):
 class EffectRecorder:
     """Records a script's writes as the commands that a follower would apply."""
 
-    refuses_growth = False
+    growth_refusal = b""
 
     def __init__(self, keyspace: Keyspace, db: int) -> None:
         self.commands: list[Argv] = []

@@ -54,6 +54,8 @@ class Pod:
         is_read_only = self._container["securityContext"]["readOnlyRootFilesystem"]
         self.machine = Machine(directory / address, address, mounts, is_read_only)
         self.machine.add_program("tini", 'shift; exec "$@"')
+        for name, line in self._image.scripts().items():
+            self.machine.add_program(name, line)
         self._http = httpx.Client(verify=False, trust_env=False)  # as the kubelet's probes
 
     def _value_of(self, variable: Object) -> str:

@@ -205,3 +205,22 @@ def test_the_claim_template_has_the_type_that_the_api_server_adds(render: Render
 @pytest.mark.parametrize("flag", ["--kube-version=1.29.0", "--set=updatePolicy=false"])
 def test_the_admission_policy_is_optional(render: Render, flag: str) -> None:
     assert not [name for name in render("respkv", flag) if "Admission" in name]
+
+
+@pytest.mark.parametrize(
+    ("values", "mebibytes"),
+    [
+        ({}, 768),
+        ({"resources": {"limits": {"memory": "1.5G"}}}, 536),
+        ({"resources": {"limits": {"memory": 1 << 32}}}, 1536),
+        ({"resources": {"limits": {"memory": "256Mi"}}}, 128),  # which the server then lowers
+        ({"resources": {"limits": None}}, 128),
+        ({"config": {"cache-memory": "100mb"}}, 100),
+    ],
+)
+def test_the_cache_follows_the_pods_limit(
+    render: Render, tmp_path: Path, values, mebibytes
+) -> None:
+    arguments = server_arguments(render(**values), "respkv-0", tmp_path)
+    config = parse_arguments([each for each in arguments if each.startswith("--cache-memory")])
+    assert config["cache-memory"] == mebibytes << 20

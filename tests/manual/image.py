@@ -2,6 +2,8 @@
 
 import json
 import re
+import shlex
+import sys
 from pathlib import Path
 
 from tests.manual.generated import ROOT
@@ -26,3 +28,16 @@ class Image:
         assert found is not None
         words: list[str] = json.loads(found[1])
         return words
+
+    def scripts(self) -> dict[str, str]:
+        """Return the line of each script that the image adds, for this interpreter."""
+        found = re.findall(r"printf '#!/bin/sh\\n(.*)\\n' >(\S+)", self.text)
+        python = shlex.quote(sys.executable)
+        scripts = {
+            name: line.replace("/opt/respkv/bin/python -Pm", f"{python} -m").replace(
+                "/opt/respkv/bin/respkv", f"{python} -m respkv"
+            )
+            for line, name in found
+        }
+        assert "ln -s redis-server valkey-server" in self.text
+        return scripts | {"valkey-server": scripts["redis-server"]}

@@ -32,26 +32,42 @@ ROOT = Path(__file__).resolve().parents[2]
 WRITES_MAX = 200  # of 1 MiB each, which spans several WAL segments
 
 
+def entry_point(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Give this process the image's programs and defaults; return its entry point without tini."""
+    image = Image(directory / "data")
+    (programs := directory / "bin").mkdir()
+    scripts = image.scripts() | {"respkv": f'exec {sys.executable} -m respkv "$@"'}
+    for name, line in scripts.items():
+        (programs / name).write_text(f"#!/bin/sh\n{line}\n")
+        (programs / name).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{programs}:/usr/bin:/bin")
+    monkeypatch.setenv("RESPKV_DEFAULTS", image.defaults())
+    return image.command("ENTRYPOINT")[2:]
+
+
 @pytest.mark.parametrize(
     "arguments",
     [
         [],
         ["server", "--requirepass", ""],
-        ["redis-server", "--save", "60", "1", "--loglevel", "warning"],
+        ["redis-server", "--save", "60", "1"],
+        ["valkey-server", "--appendonly", "yes"],
+        ["respkv", "server"],
         ["--appendonly", "yes"],
+        ["sh", "-c", 'redis-server --requirepass "$UNSET"'],
+        ["sh", "-c", "exec valkey-server"],
+        ["/bin/bash", "-c", "sh -c 'redis-server; true' & wait"],
     ],
     ids=str,
 )
-def test_the_image_serves_remote_clients_with_any_arguments(
+def test_the_image_serves_remote_clients_and_stops_cleanly_with_any_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: list[str]
 ) -> None:
     """`docker run -p 6379:6379 respkv ARGUMENTS`; the client's address is not 127.0.0.1."""
-    image = Image(tmp_path / "data")
-    assert image.command("ENTRYPOINT") == ["tini", "--", "respkv"]
+    line = [*entry_point(tmp_path, monkeypatch), *(arguments or Image(tmp_path).command("CMD"))]
     port = listening_port()
-    monkeypatch.setenv("RESPKV_DEFAULTS", image.defaults())
     monkeypatch.setenv("RESPKV_PORT", str(port))
-    line = [sys.executable, "-m", "respkv", *(arguments or image.command("CMD"))]
+    monkeypatch.setenv("REDIS_PASSWORD", "hidden")
     with (tmp_path / "log").open("wb") as log:
         server = subprocess.Popen(line, cwd=tmp_path, env=environment(), stdout=log, stderr=log)
     try:
@@ -65,6 +81,39 @@ def test_the_image_serves_remote_clients_with_any_arguments(
     finally:
         server.terminate()
         assert server.wait(WAIT_TIMEOUT_SECONDS) == 0
+    log = (tmp_path / "log").read_text()
+    assert "stopped: everything is synced" in log
+    assert re.search("does not read REDIS_PASSWORD.* RESPKV_REQUIREPASS", log)
+    assert "hidden" not in log
+    assert not [path for path in (tmp_path / "data").iterdir() if path.stat().st_mode & 0o077]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "output"),
+    [
+        (["sh", "-c", "echo other; exit 7"], 7, "other"),
+        (["sh", "-c", "kill -9 $$"], 137, ""),
+        (["ping", "--help"], 0, "respkv ping"),
+        (["sever"], 2, "did you mean"),
+    ],
+    ids=str,
+)
+def test_the_image_runs_other_programs_and_prefers_its_own_commands(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: list[str], status: int, output: str
+) -> None:
+    line = [*entry_point(tmp_path, monkeypatch), *arguments]
+    (tmp_path / "bin/ping").symlink_to("/bin/false")
+    done = subprocess.run(line, env=environment(), capture_output=True, text=True)
+    assert done.returncode == status
+    assert output in done.stdout + done.stderr
+
+
+def test_a_directory_of_another_user_gets_the_command_that_helps(tmp_path: Path) -> None:
+    (directory := tmp_path / "my data").mkdir(0o500)
+    as_user = ["unshare", "--map-user=999", "--map-group=998", sys.executable, "-m", "respkv"]
+    done = subprocess.run([*as_user, "server", "--dir", directory], capture_output=True, text=True)
+    assert done.returncode == 1
+    assert f"chown -R 999:998 '{directory}'" in done.stderr
 
 
 def test_a_config_file_overrides_the_image_defaults(

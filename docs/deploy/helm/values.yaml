@@ -13,7 +13,8 @@ config:
   maxmemory: 768mb # of all data, also on disk. Only large values must fit in memory: see docs/sizing.md
   maxmemory-policy: noeviction
 
-# A CPU limit would pause the node, which can cause elections.
+# A CPU limit would pause the node, which can cause elections. Unless config sets cache-memory, the
+# cache gets three eighths of the memory limit.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}

@@ -24,7 +24,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.node.host.logging_setup import label_log_lines
 from respkv.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
 from respkv.node.node import Node
-from respkv.node.serve import serve
+from respkv.node.serve import Serve, serve
 from respkv.system import system
 
 logger = logging.getLogger("respkv")
@@ -37,7 +37,7 @@ _STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _SIGNALS: Final = (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD)
 
 # Runs a node with the given `serve`, logs any expected error, and returns the exit status.
-RunNode = Callable[[Config, Callable[[Config], None]], int]
+RunNode = Callable[[Config, Serve], int]
 
 
 class _Child:

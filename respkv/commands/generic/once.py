@@ -96,7 +96,7 @@ def _wrapped_command(name: bytes) -> Command:
 
 def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:
     effects = keyspace.context.effects
-    return effects is not None and effects.refuses_growth and error.text.startswith(b"OOM ")
+    return effects is not None and effects.growth_refusal != b"" and error.text.startswith(b"OOM ")
 
 
 @command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")

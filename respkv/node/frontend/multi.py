@@ -29,7 +29,6 @@ from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
-from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.replica.batch import select_in_transaction
@@ -100,7 +99,7 @@ class Multi:
     ) -> bool:
         """Queue a run of an ordinary data command; return False if each call needs `queue`."""
         router = self._node.router
-        if isinstance(router, ClusterRouter) or self._node.memory.refuses:
+        if isinstance(router, ClusterRouter) or self._node.memory.refusal:
             return False
         if self._node.runtime.may_be_busy:
             return False
@@ -175,8 +174,8 @@ class Multi:
             raise CommandError(b"ERR Command not allowed inside a transaction")
         if router.holds_queued(session, command, argv):
             return True
-        if node.memory.refuses:  # the queue could otherwise grow without bound
-            raise CommandError(OUT_OF_MEMORY)
+        if node.memory.refusal:  # the queue could otherwise grow without bound
+            raise CommandError(node.memory.refusal)
         # A client that is not idle may be waiting for its own script.
         if node.runtime.may_be_busy and not command.flags & ALLOW_BUSY and router.is_idle(session):
             error = node.script_control.busy_error()

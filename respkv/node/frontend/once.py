@@ -1,5 +1,6 @@
 """Admits RESPKV.ONCE. The dispatcher checks the wrapped command as if it had been sent alone."""
 
+from functools import partial
 from typing import Final
 
 from respkv.acl.user import DEFAULT
@@ -23,6 +24,7 @@ from respkv.commands.table import (
     WRITE,
     Argv,
     Command,
+    Handler,
     keys_of,
     resolve,
 )
@@ -33,7 +35,6 @@ from respkv.node.clients.session import Session
 from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
-from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
@@ -46,6 +47,7 @@ CLIENT_ID_BYTES_MAX: Final = 128
 BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
 IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
 NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
+_recallers: Final[dict[bytes, Handler]] = {}  # by error line
 _write_wrappers: Final[dict[Command, Command]] = {}  # caches of `_wrapper_of`
 _read_wrappers: Final[dict[Command, Command]] = {}
 
@@ -69,7 +71,7 @@ class FastPath:
             or not command.keys[0]
             or session.transaction is not None
             or session.tracking is not None
-            or node.memory.refuses
+            or node.memory.refusal
             or node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS
             or not session.passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
         ):
@@ -162,8 +164,10 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]
     writes = is_logged(command, call)
     wrapper = _wrapper_of(resolve_wrapped(call), writes)
-    if node.memory.refuses and writes and command.flags & DENYOOM:
-        node.router.submit_read(session, wrapper.with_handler(_recall), [argv])
+    if node.memory.refusal and writes and command.flags & DENYOOM:
+        node.router.submit_read(
+            session, wrapper.with_handler(_recaller(node.memory.refusal)), [argv]
+        )
         return
     wrapper = session.as_user(node.tracking.with_tracking(session, wrapper))
     node.router.submit_write(session, wrapper, [argv], encode_command(argv))
@@ -190,9 +194,14 @@ def _wrapper_of(command: Command, writes: bool) -> Command:
     return wrapper
 
 
-def _recall(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Above `maxmemory`, answer a repeat and refuse a new write."""
+def _recaller(refusal: bytes) -> Handler:
+    """Return the same handler each time, because statistics are kept by handler."""
+    return _recallers.setdefault(refusal, partial(_recall, refusal))
+
+
+def _recall(refusal: bytes, keyspace: Keyspace, argv: Argv) -> Reply:
+    """While memory is full, answer a repeat and refuse a new write."""
     result = keyspace.requests.find(argv[1], argv[2], checksum_of(argv[ONCE_WORDS:]))
     if result is None:
-        raise CommandError(OUT_OF_MEMORY)
+        raise CommandError(refusal)
     return revived(result.reply)

@@ -48,7 +48,7 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
         commands = [_checked(node, session, argvs) for argvs, _ in runs]
     except CommandError:
         runs, commands = [], []
-    if not commands or node.memory.refuses:
+    if not commands or node.memory.refusal:
         refusal = [REPLY_COMMAND, record, ticket, checksum, serialize(None)]
         node.router.submit_write(session, TABLE[REPLY_COMMAND], [refusal], encode_command(refusal))
         return

@@ -18,7 +18,7 @@ FILE: Final = "healthcheck.json"
 _LOOPBACK: Final = {"*": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::*": "::1", "::": "::1"}
 
 
-def _volume() -> str:
+def image_volume() -> str:
     """Return the image's data directory; empty outside the image."""
     return dict(pairwise(os.environ.get("RESPKV_DEFAULTS", "").split())).get("--dir", "")
 
@@ -53,11 +53,11 @@ def _options_for(config: "Config") -> dict[str, Any]:
 
 def record_address(config: "Config") -> None:
     """Record the connection options for this server, without secrets, if it runs in the image."""
-    if volume := _volume():
+    if volume := image_volume():
         with contextlib.suppress(OSError):  # the probes then use the environment
             os.makedirs(volume, 0o700, exist_ok=True)
             # Overwritten in place, which also works on a full disk.
-            descriptor = os.open(os.path.join(volume, FILE), os.O_WRONLY | os.O_CREAT, 0o644)
+            descriptor = os.open(os.path.join(volume, FILE), os.O_WRONLY | os.O_CREAT, 0o600)
             with open(descriptor, "w", encoding="ascii") as file:
                 json.dump([_scope(), _options_for(config)], file)
                 file.truncate()
@@ -65,7 +65,7 @@ def record_address(config: "Config") -> None:
 
 def recorded_options() -> dict[str, Any]:
     """Return the connection options that this container's server has recorded, if any."""
-    if volume := _volume():
+    if volume := image_volume():
         with (
             contextlib.suppress(OSError, ValueError, TypeError),
             open(os.path.join(volume, FILE), "rb") as file,

@@ -43,6 +43,11 @@ class LoadingProgress:
         self._read_bytes = 0
         self._shown = -1
         self._on_terminal = sys.stderr.isatty()
+        self._activity = "loading"
+
+    def begin(self, activity: str, total_bytes: int) -> None:
+        """Measure other work, which precedes the loading of an empty directory."""
+        self._activity, self.total_bytes = activity, total_bytes
 
     def percent(self) -> float:
         """Return the progress, from 0 to 100."""
@@ -71,13 +76,13 @@ class LoadingProgress:
         if self._on_terminal:
             if percent != self._shown:
                 cells = "#" * (percent * _BAR_CELLS // 100)
-                sys.stderr.write(f"\rloading [{cells:.<{_BAR_CELLS}}] {percent:3} %")
+                sys.stderr.write(f"\r{self._activity} [{cells:.<{_BAR_CELLS}}] {percent:3} %")
                 sys.stderr.flush()
         elif percent // 10 == self._shown // 10:
             return
         else:
-            fields = {"event": "loading", "percent": percent, "bytes": self.total_bytes}
-            text = "loading: %d %% of %d bytes"
+            fields = {"event": self._activity, "percent": percent, "bytes": self.total_bytes}
+            text = f"{self._activity}: %d %% of %d bytes"
             logger.info(text, percent, self.total_bytes, extra={"fields": fields})
         self._shown = percent
 

@@ -1,6 +1,7 @@
 """Warnings about options that weaken durability or security, at startup and on later changes."""
 
 import logging
+import os
 from typing import Final
 
 from respkv.cluster.addresses import is_loopback_host
@@ -24,6 +25,28 @@ OPTIONAL_SECRET: Final = (
 PREVIOUS_SECRET: Final = (
     "this node also accepts cluster-secret-previous; remove it once all nodes have the new secret"
 )
+# Variables that can set the password in the images of Bitnami, Redis Stack and Valkey
+_OTHER_IMAGES_VARIABLES: Final = (
+    "REDIS_PASSWORD", "REDIS_PASSWORD_FILE", "REDIS_ARGS", "REDIS_EXTRA_FLAGS",
+    "VALKEY_PASSWORD", "VALKEY_PASSWORD_FILE", "VALKEY_EXTRA_FLAGS",
+)  # fmt: skip
+
+
+def warn_of_no_password(config: Config) -> None:
+    """Warn a server without a password that it is exposed, or that it ignores a variable."""
+    problems = []
+    if not (config["protected-mode"] or is_loopback(config)):
+        problems.append(
+            "anyone who can reach this port can read and modify all data; set requirepass, or "
+            "allow only local clients (docker run -p 127.0.0.1:6379:6379)"
+        )
+    if ignored := [name for name in _OTHER_IMAGES_VARIABLES if os.environ.get(name)]:
+        problems.append(
+            f"respkv does not read {' or '.join(ignored)}; its variable for the password is "
+            "RESPKV_REQUIREPASS"
+        )
+    if problems:
+        logger.warning("no password is set: %s", ". Also, ".join(problems))
 
 
 def warn_of_appendfsync(config: Config) -> None:

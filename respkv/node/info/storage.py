@@ -19,6 +19,7 @@ def storage_fields(node: Node) -> dict[str, object]:
         "cache_misses": budget.misses,
         "cache_hit_rate": f"{budget.hits / lookups if lookups else 1:.4f}",
         "index_bytes": sum([database.index_bytes() for database in databases]),
+        "index_limit_bytes": node.memory_limit.index_bytes_max,
         "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),
         "disk_total_bytes": sum([replica.store.disk_bytes() for replica in replicas]),
         "disk_written_bytes": volume.written_bytes,

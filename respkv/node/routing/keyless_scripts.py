@@ -68,7 +68,7 @@ class KeylessScripts:
         runtime = self._runtime
         keyspace = self.keyspace()
         keyspace.libraries = libraries or keyspace.libraries
-        keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
+        keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, growth_refusal=b"")
         began_ms = [runtime.monotonic_ms()]
         task = Task(
             lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0])

@@ -24,8 +24,8 @@ _EXEC: Final = b"*1\r\n$4\r\nEXEC\r\n"
 class EntryEffects(Effects):
     """Implements `respkv.keyspace.effects.Effects` for the items of one batch."""
 
-    def __init__(self, keyspace: Keyspace, bytes_max: int, refuses_growth: bool) -> None:
-        self.refuses_growth = refuses_growth
+    def __init__(self, keyspace: Keyspace, bytes_max: int, growth_refusal: bytes) -> None:
+        self.growth_refusal = growth_refusal
         self.is_logged = False  # whether the running item is logged; otherwise it only reads
         self.payload: list[bytes] = []
         self.bytes = 0

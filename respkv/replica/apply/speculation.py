@@ -44,7 +44,7 @@ class Speculation:
         term: int,
         index: int,
         bytes_max: tuple[int, int],
-        refuses_growth: bool,
+        growth_refusal: bytes,
         is_time_up: Callable[[], bool],
     ) -> None:
         """`bytes_max` is (entry size at which the batch is split, write limit for a script)."""
@@ -54,7 +54,7 @@ class Speculation:
         self.outcomes: list[Outcome] = []
         self.is_logged = False
         self.task = Task(self._run_items, is_time_up)
-        self.effects = EntryEffects(keyspace, bytes_max[1], refuses_growth)
+        self.effects = EntryEffects(keyspace, bytes_max[1], growth_refusal)
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
         self._outcome: Outcome

@@ -22,7 +22,6 @@ from respkv.replica.admission import (
     BATCH_BYTES_MAX,
     COST_MAX,
     NO_ROOM,
-    OUT_OF_MEMORY,
     PENDING_BYTES_MAX,
     RECORDED_WRITE_BYTES,
     TOO_LARGE,
@@ -31,6 +30,7 @@ from respkv.replica.admission import (
     Call,
     CostEstimator,
     disk_bytes,
+    has_all_keys,
     refusal_of,
 )
 from respkv.replica.apply.effects_log import encode_watched
@@ -70,10 +70,14 @@ class WritePath(ReadPath):
         if may_block and client.has_closed:
             self.answer(client, unblock_reply(b"GONE"))
             return
-        if (
-            command.flags & self.refusals.flags and not self.refusals.exempts(command.flags)
-        ) or self._is_full(len(raw)):
-            self._refuse_write(client, command, argvs, raw)
+        if command.flags & self.refusals.flags and not self._is_exempt(client, command, argvs):
+            if len(argvs) > 1 and self.refusals.refuses_only_new_keys():
+                self._submit_each(client, command, argvs)
+            else:
+                self._refuse_write(client, command, argvs, raw, command.flags)
+            return
+        if self._is_full(len(raw)):
+            self._refuse_write(client, command, argvs, raw, 0)
             return
         if self.keyspace.node.refuses_huge and self._refuses_huge(client, command, argvs):
             return
@@ -133,7 +137,7 @@ class WritePath(ReadPath):
             self._redirect_all(client, [argv])
             return
         if self.refusals.growth and transaction.may_grow:
-            self.answer(client, Discarded(OUT_OF_MEMORY))
+            self.answer(client, Discarded(self.refusals.growth))
             return
         if self.keyspace.node.refuses_huge and self._is_huge(transaction, client.db):
             self.answer(client, Discarded(HugeCommand.default_text))
@@ -257,16 +261,18 @@ class WritePath(ReadPath):
     def _is_full(self, size: int) -> bool:
         proposals = self.proposals
         waiting = proposals.pending_bytes + proposals.current.payload_bytes
-        return waiting + size > PENDING_BYTES_MAX and self._is_full_after_capping(size)
+        return waiting + size > self._storage.pending_bytes_max and self._is_full_after_capping(
+            size, waiting
+        )
 
-    def _is_full_after_capping(self, size: int) -> bool:
+    def _is_full_after_capping(self, size: int, waiting: int) -> bool:
         """Return whether the queue is still full if a sole voter caps each size at half the limit.
 
         The cap lets even the largest command be written, and others while it is pending. There is
         no cap with followers, which would miss heartbeats behind such a command.
         """
         if not self.is_sole_voter:
-            return True
+            return waiting > 0 or size > PENDING_BYTES_MAX
         sizes = [
             size,
             self.proposals.current.payload_bytes,
@@ -274,7 +280,8 @@ class WritePath(ReadPath):
         ]
         if sum(sizes) > BATCH_BYTES_MAX:
             return True
-        return sum([min(each, PENDING_BYTES_MAX // 2) for each in sizes]) > PENDING_BYTES_MAX
+        limit = self._storage.pending_bytes_max
+        return sum([min(each, limit // 2) for each in sizes]) > limit
 
     def _admit_cost(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         """Charge a command's estimated cost; return False if it is resubmitted, alone or later."""
@@ -305,8 +312,13 @@ class WritePath(ReadPath):
         for argv in argvs:
             self.submit_write(client, command, [argv], encode_command(argv))
 
+    def _is_exempt(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
+        if not self.refusals.refuses_only_new_keys():
+            return self.refusals.exempts(command.flags)
+        return len(argvs) == 1 and has_all_keys(self.keyspace, client.db, command, argvs[0])
+
     def _refuse_write(
-        self, client: Client, command: Command, argvs: list[Argv], raw: bytes
+        self, client: Client, command: Command, argvs: list[Argv], raw: bytes, flags: int
     ) -> None:
         if len(argvs) > 1 and len(raw) > PENDING_BYTES_MAX:
             self._submit_each(client, command, argvs)  # perhaps only one of them is too large
@@ -314,7 +326,7 @@ class WritePath(ReadPath):
             self._refuse(
                 client,
                 argvs,
-                command.flags,
+                flags,
                 len(raw),
                 lambda: self.submit_write(client, command, argvs, raw),
             )

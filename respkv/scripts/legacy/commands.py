@@ -34,7 +34,7 @@ def evaluate(keyspace: Keyspace, argv: Argv, read_only: bool, mode: int = 0) -> 
     keys, arguments = keys_and_arguments(argv)
     if keyspace.context.effects is not None:  # speculative execution on the leader
         mode |= IN_CLUSTER if keyspace.node.in_cluster else 0
-        mode |= OUT_OF_MEMORY if keyspace.context.effects.refuses_growth else 0
+        mode |= OUT_OF_MEMORY if keyspace.context.effects.growth_refusal else 0
     from respkv.scripts.legacy.engine import engine  # slow to import
 
     lua = engine()

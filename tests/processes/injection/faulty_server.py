@@ -55,7 +55,7 @@ def main(arguments: list[str]) -> int:
         time.perf_counter = lambda: 0.0  # the write is timed too, and is slow on a busy disk
         arguments, datasync = arguments[1:], _no_sync
 
-    def serve_with_faults(config: Config) -> None:
+    def serve_with_faults(config: Config, prepare=None) -> None:
         directory = config["dir"]
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
@@ -64,7 +64,7 @@ def main(arguments: list[str]) -> int:
         below = lossy(directory) if is_lossy else RealFileSystem()
         disk = SlowDisk(below, full_flag(directory).exists)
         stall_reads(disk, directory)
-        serve(config, disk, failing(datasync, directory))
+        serve(config, disk, failing(datasync, directory), prepare=prepare)
 
     return server(arguments, serve_with_faults)
 

@@ -13,7 +13,9 @@ ANONYMOUS = b"?"
 # expires before the earliest time, has always expired after the latest, and never reappears. Other
 # checkers define their own states.
 State = Any
-Loses = Callable[[State, State, int], bool]  # state before, state after, bitmask of operations done
+Loses = Callable[
+    [State, State, int], bool
+]  # state before and after a step, operations done after it
 
 
 @dataclass(slots=True)
@@ -99,9 +101,8 @@ def explain(
                 # A matching read is never better placed later
                 following = [(done | 1 << number, state)]
                 break
-            following += [
-                (done | 1 << number, after) for after in afterwards if not loses(state, after, done)
-            ]
+            then = done | 1 << number
+            following += [(then, after) for after in afterwards if not loses(state, after, then)]
         for reached in following:
             if reached not in seen:
                 seen.add(reached)

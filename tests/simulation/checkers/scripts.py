@@ -153,19 +153,21 @@ def _anonymous(operation: Operation, seen: set[bytes]) -> Operation:
 
 
 def losing_elements(history: list[Operation]) -> Loses:
-    """Return a test for list states that contradict the reads, of which the last is final.
+    """Return a test for list states that contradict the replies.
 
     Each element is pushed once, so it never returns, and never changes places with another.
     """
-    at_end = history[-1].result[0]
     in_order: set[tuple[bytes, bytes]] = set()
-    for operation in history:
+    seen_by: dict[bytes, int] = {}  # a bitmask of operations, in the order of `explain`
+    for number, operation in enumerate(sorted(history, key=lambda each: each.invoked)):
         for one, reply in zip(operation.argument, operation.result or (), strict=False):
-            if one[0] == "read elements" and isinstance(reply, list):
-                in_order.update(combinations(reply, 2))
+            is_list = one[0] == "read elements" and isinstance(reply, list)
+            in_order.update(combinations(reply, 2) if is_list else ())
+            for element in reply if is_list else [reply] * isinstance(reply, bytes):
+                seen_by[element] = seen_by.get(element, 0) | 1 << number
 
-    def loses(before: State, after: State, _: int) -> bool:
-        if any([each in at_end and each not in after for each in before or ()]):
+    def loses(before: State, after: State, done: int) -> bool:
+        if any([seen_by.get(each, 0) & ~done and each not in after for each in before or ()]):
             return True
         return not in_order.isdisjoint(combinations(reversed(after or ()), 2))
 

@@ -87,6 +87,17 @@ tolerations: {{ toJson .Values.tolerations }}
 priorityClassName: {{ toJson .Values.priorityClassName }}
 {{- end }}
 
+{{/* Three eighths of the pod's memory limit. Below 512Mi the server's own default fits better. */}}
+{{- define "respkv.cacheMemory" -}}
+{{- $limit := dig "limits" "memory" 0 (.Values.resources | default dict) | toString }}
+{{- $unit := regexFind "[kKMGTP]i?$" $limit }}
+{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $mebibytes := divf (mulf (trimSuffix $unit $limit) (get $factors $unit)) 1048576 | int64 }}
+{{- if and (ge $mebibytes 512) (not (hasKey (.Values.config | default dict) "cache-memory")) }}
+{{- div (mul $mebibytes 3) 8 }}mb
+{{- end }}
+{{- end }}
+
 {{- define "respkv.container" -}}
 image: {{ required "set image to an image built from respkv's Dockerfile" .Values.image | toJson }}
 securityContext:

@@ -56,6 +56,9 @@ spec:
         - --http-tls=yes
         - --tls-auth-clients=no
         {{- end }}
+        {{- with include "respkv.cacheMemory" . }}
+        - --cache-memory={{ . }}
+        {{- end }}
         {{- range $directive, $value := .Values.config }}
         - {{ printf "--%s=%s" $directive (include "respkv.directiveValue" $value) | include "respkv.argument" }}
         {{- end }}
