@@ -288,6 +288,21 @@ def test_planted_bugs_that_are_out_of_date_are_refused() -> None:
     assert bug.coding_error("E   TypeError: None\nE   NameError: old\n") == "NameError: old"
 
 
+def test_compiled_code_consumes_each_generator_expression_at_once() -> None:
+    """mypyc evaluates one like a list, so the two builds would differ in when its items are made."""
+    consumers = {"all", "any", "max", "min", "next", "sum", "tuple"}
+    found = [
+        f"{name_of(path)}:{child.lineno}"
+        for path in compiled_modules()
+        for parent in nodes_of(path)
+        for child in ast.iter_child_nodes(parent)
+        if isinstance(child, ast.GeneratorExp)
+        and not isinstance(parent, ast.Starred)
+        and not (isinstance(parent, ast.Call) and ast.unparse(parent.func) in consumers)
+    ]
+    assert found == []
+
+
 def test_no_nested_function_is_a_reference_cycle() -> None:
     """The server never collects old objects. In a compiled module, use a lambda or `partial`.
 

@@ -201,7 +201,9 @@ class Database:
 
     def iter_keys(self) -> Iterator[bytes]:
         """Iterate over the keys by position; none may be added or removed meanwhile."""
-        return (key for key in map(self.cache.key_at, range(self.size())) if key is not None)
+        for position in range(self.size()):
+            if (key := self.cache.key_at(position)) is not None:
+                yield key
 
     def iter_items(self) -> Iterator[tuple[bytes, Value, int | None]]:
         """Like `iter_keys`, with each key's value and deadline."""

@@ -266,7 +266,7 @@ class Requests:
         """Like `dump`, while the records change until `thaw` is closed. Empty chunks are steps."""
         self._frozen = unread = {id(each): each for each in reversed(self.records.values())}
         thaw.callback(self._thaw)
-        return self._chunks(unread.popitem()[1] for _ in range(len(unread)))
+        return self._chunks(_popped(unread))
 
     def _thaw(self) -> None:
         self._frozen = None
@@ -390,6 +390,11 @@ class Requests:
                 raise CommandError(BAD_TICKET)
             step = 10 * step + digit
         self._step = step
+
+
+def _popped(records: dict[int, Record]) -> Iterator[Record]:
+    while records:
+        yield records.popitem()[1]
 
 
 def _if_large(size: int) -> int:
