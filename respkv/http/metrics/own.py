@@ -52,6 +52,7 @@ OWN: Final = {
     "cache_hits": ("counter", "cache_hits_total", "Lookups that found a value in memory"),
     "cache_misses": ("counter", "cache_misses_total", "Lookups that read a record"),
     "index_bytes": ("gauge", "index_bytes", "Memory of the index of keys and deadlines"),
+    "index_limit_bytes": ("gauge", "index_limit_bytes", "The most that the index may take"),
     "disk_live_bytes": ("gauge", "disk_live_bytes", "Size of the current values on disk"),
     "disk_total_bytes": ("gauge", "disk_total_bytes", "Size of the record, value and index files"),
     "disk_written_bytes": ("counter", "disk_written_bytes_total", "Bytes written beside the WAL"),

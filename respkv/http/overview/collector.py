@@ -406,7 +406,7 @@ def _node_row(
         clock_error_ms=clock[1] if clock else None,
         calls_per_second=round(calls_per_second, 1),
         uptime_seconds=known.number("uptime_in_seconds"),
-        zone=known.fields.get("cluster_zone", ""),
+        zone=known.fields.get("node_zone", ""),
         version=known.fields.get("respkv_version", ""),
     )
 

@@ -351,7 +351,7 @@ def _partitions(node: Node) -> Fields:
     return {
         "cluster_partitions": cluster.view.partitions if cluster is not None else 1,
         "cluster_initial_partitions": cluster.view.layout.initial if cluster is not None else 1,
-        "cluster_zone": node.config["cluster-zone"],
+        "node_zone": node.config["cluster-zone"],
         **members,
         **{
             f"partition{replica.partition}": f"role={'leader' if replica.leads else 'follower'},"
