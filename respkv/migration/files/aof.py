@@ -14,7 +14,10 @@ from respkv.wire.run import Argv
 CHUNK_BYTES: Final = 64 << 10
 MANIFEST_BYTES_MAX: Final = 1 << 20
 _BASE, _INCREMENT, _OBSOLETE = b"b", b"i", b"h"
-_REMEDY: Final = "Stop the server, and repair a copy with redis-check-aof --fix"
+_REMEDY: Final = (
+    "Keep a copy of the AOF. Then, while no server uses it, cut off its end from there with "
+    "redis-check-aof --fix, which takes the manifest if the AOF has one"
+)
 
 
 def read_commands(

@@ -46,7 +46,11 @@ def preparation(config: Config) -> Callable[[LoadingProgress], None] | None:
     elif FINISHED in names or RECORD in names:
         return partial(_prepare, config)
     elif ignored := redis_files(config):
-        logger.warning("%s is not loaded, because respkv has its own data there", ignored[0])
+        logger.warning(
+            "%s is not loaded, because respkv has its own data there. To start on Redis' data "
+            "instead, move Redis' files to an empty directory, and pass that as --dir",
+            ignored[0],
+        )
     return None
 
 

@@ -80,10 +80,10 @@ def stage(config: Config, source: Source, directory: str, progress: LoadingProgr
     progress.done()
     for warning in inventory.warnings:
         logger.warning("%s", warning)
-    commands = f" and {inventory.commands:,} commands" * bool(inventory.commands)
-    logger.info(
-        "imported %s keys%s from %s", f"{inventory.databases.total():,}", commands, source.path
-    )
+    imported = f"{inventory.databases.total():,} keys"
+    if inventory.commands:  # they may create more keys
+        imported = f"a snapshot of {imported} and {inventory.commands:,} later commands"
+    logger.info("imported %s from %s", imported, source.path)
     if 0 < config["maxmemory"] < inventory.memory_bytes:
         logger.warning(
             "respkv counts about %d MiB for this data, which is above maxmemory: raise that, or "
