@@ -47,7 +47,7 @@ from bench.latency.scenarios import LATENCY, TAIL_SECONDS
 from bench.production import production
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scenarios import SCENARIOS as ONE_NODE
-from bench.search import search, search_vectors
+from bench.search import search, search_restart, search_vectors
 from bench.small_values import small_values
 from bench.storage.all_data import all_data
 from bench.storage.backlog import backlog
@@ -75,6 +75,7 @@ SCENARIOS = {
     "json": json_documents,
     "search": search,
     "search-vectors": search_vectors,
+    "search-restart": search_restart,
     "retries": retries,
     "feed": feed,
     "http": request_rate,

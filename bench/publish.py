@@ -28,7 +28,7 @@ RUNS = {
     "many-keys": f"many-keys {_PEERS} --keys 10000000",
     "elements": f"elements {_PEERS}",
     "large": f"huge-commands {_PEERS}",
-    "search": f"json,search,search-vectors {_ALONE} --keys 100000",
+    "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
     "features": f"retries,feed,http,fixtures {_ALONE}",
     # Eight of its rounds make one over TLS.
     "production": "production --builds 'respkv compiled' --rounds 17 --seconds 2.5",

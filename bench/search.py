@@ -1,4 +1,4 @@
-"""The scenarios `search` and `search-vectors`: queries, and the building of an index.
+"""The scenarios `search`, `search-vectors` and `search-restart`: queries, and building an index.
 
 `--keys` sets the numbers of documents. Each query has about `MATCHES` matches at any size.
 """
@@ -21,6 +21,9 @@ from bench.report import Figure
 
 MATCHES = 100
 DIMENSIONS = 384
+VECTOR_FIELD = b"v VECTOR FLAT 6 TYPE FLOAT32 DIM %d DISTANCE_METRIC COSINE" % DIMENSIONS
+TEXT_WORDS = 50
+VOCABULARY = 50_000
 BURSTS = 15
 Argv = list[bytes]
 Measurements = dict[tuple[str, str], float]  # by name and unit
@@ -42,6 +45,11 @@ def search(bench: Bench) -> list[Figure]:
 def search_vectors(bench: Bench) -> list[Figure]:
     """Measure KNN against a bare numpy product, and the pauses and memory of its index."""
     return _run(bench, "vectors", [100_000], _measure_vectors)
+
+
+def search_restart(bench: Bench) -> list[Figure]:
+    """Measure how long a restarted node takes to answer a search of texts and vectors."""
+    return _run(bench, "texts with vectors", [200_000], _measure_restart)
 
 
 def _run(
@@ -87,6 +95,33 @@ def _measure_filters(server: Server, client: Client, rng: Random, count: int) ->
             ratios.append(costs[-1] / _cpu_seconds(server, client, lambda: [b"GET", b"probe"], 300))
         results[f"CPU of a query, selective {name}", "µs"] = median(costs) * 1e6
         results[f"query against GET, selective {name}", "×"] = median(ratios)
+    grouping = b"FT.AGGREGATE index * GROUPBY 1 @range REDUCE COUNT 0 REDUCE AVG 1 @n".split()
+    if client.call(b"COMMAND", b"INFO", grouping[0]):  # earlier releases lack it
+        pause, seconds = _longest_pause(server, partial(client.call, *grouping))
+        results["longest pause while all are grouped", "ms"] = pause * 1e3
+        results["time to group all by a tag", "s"] = seconds
+    return results
+
+
+def _measure_restart(server: Server, client: Client, rng: Random, count: int) -> Measurements:
+    import numpy as np
+
+    generator = np.random.default_rng(rng.getrandbits(32))
+
+    def fields() -> Argv:
+        words = [b"w%d" % (at % VOCABULARY) for at in generator.zipf(1.1, TEXT_WORDS).tolist()]
+        vector = generator.standard_normal(DIMENSIONS, np.float32).tobytes()
+        return [b"text", b" ".join(words), b"v", vector]
+
+    results = _build(server, client, count, fields, b"text TEXT " + VECTOR_FIELD)
+    server.snapshot()
+    server.stop()
+    began = time.perf_counter()
+    server.start()
+    with Client(server.port) as restarted:
+        _await_index(restarted, b"index")
+    results["restart until the index is built", "s"] = time.perf_counter() - began
+    results["CPU of that restart", "s"] = server.cpu_seconds()
     return results
 
 
@@ -102,8 +137,7 @@ def _measure_vectors(server: Server, client: Client, rng: Random, count: int) ->
         options = b"SORTBY d RETURN 1 d DIALECT 2 PARAMS 2".split()
         return [b"FT.SEARCH", b"index", b"*=>[KNN 10 @v $v AS d]", *options, *fields()]
 
-    schema = b"v VECTOR FLAT 6 TYPE FLOAT32 DIM %d DISTANCE_METRIC COSINE" % DIMENSIONS
-    results = _build(server, client, count, fields, schema)
+    results = _build(server, client, count, fields, VECTOR_FIELD)
     cost = median(_cpu_seconds(server, client, query, 2) for _ in range(BURSTS))
     bare = subprocess.check_output(
         [sys.executable, "-c", BARE_PRODUCT % (count, DIMENSIONS)],
@@ -144,17 +178,26 @@ def _create(server: Server, client: Client, name: bytes, definition: bytes) -> t
 
     def create() -> None:
         client.call(b"FT.CREATE", name, *definition.split())
-        while b" indexing 0 " not in client.call(b"FT.INFO", name):
-            time.sleep(0.1)
+        _await_index(client, name)
 
+    return _longest_pause(server, create)
+
+
+def _await_index(client: Client, name: bytes) -> None:
+    while b" indexing 0 " not in client.call(b"FT.INFO", name):
+        time.sleep(0.1)
+
+
+def _longest_pause(server: Server, work: Callable[[], object]) -> tuple[float, float]:
+    """Return the longest GET of another client during the work, and the work's duration."""
     longest, started = 0.0, time.perf_counter()
     with Client(server.port) as other, ThreadPoolExecutor(1) as pool:
-        creation = pool.submit(create)
-        while not creation.done():
+        job = pool.submit(work)
+        while not job.done():
             before = time.perf_counter()
             other.call(b"GET", b"probe")
             longest = max(longest, time.perf_counter() - before)
-        creation.result()
+        job.result()
     return longest, time.perf_counter() - started
 
 

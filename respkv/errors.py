@@ -418,10 +418,8 @@ class TryAgain(CommandError):
 class StillIndexing(CommandError):
     """The index that the call `argv` needs is too far behind the keyspace."""
 
-    default_text = b"TRYAGAIN this node is still indexing; FT.INFO shows the progress"
-
-    def __init__(self, argv: list[bytes]) -> None:
-        super().__init__()
+    def __init__(self, argv: list[bytes], progress: bytes) -> None:
+        super().__init__(b"TRYAGAIN this node is still indexing: " + progress)
         self.argv = argv
 
 

@@ -59,4 +59,5 @@ JSON_REPLAY_SEMANTICS: Final = 7
 # A follower commits entries that it has not synced, or for which the leader vouches.
 COMMIT_NOTICE_SEMANTICS: Final = 7
 UNSTABLE_SEMANTICS: Final = 7  # the topology lists unstable nodes, which do not ask for leadership
+AGGREGATE_SEMANTICS: Final = 7  # FT.AGGREGATE, FT.CURSOR and FT.ALTER exist
 PAGES_SEMANTICS: Final = 7  # checkpoints may have subtables, which release 0.4 cannot open

@@ -19,6 +19,7 @@ AT_MAXCLIENTS: Final = "ERR max number of clients reached"
 _NOT_READY: Final = {
     "loading": "the node is still loading its data",
     "replaying": "the node is still loading its data",
+    "indexing": "the node is building its search indexes",
     "no_leader": "no leader is known yet",
     "catching_up": "the node is catching up with its leader",
 }

@@ -30,7 +30,7 @@ WRITES: Final = frozenset(
 # In cluster mode, these have no single partition that could keep their reply.
 KEYLESS_WRITES: Final = frozenset(
     """
-    FLUSHALL FLUSHDB FT.CREATE FT.DROPINDEX FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LOAD
+    FLUSHALL FLUSHDB FT.ALTER FT.CREATE FT.DROPINDEX FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LOAD
     FUNCTION|RESTORE SWAPDB
     """.split()
 )
@@ -57,7 +57,7 @@ BLOCKING: Final = frozenset(
     """.split()
 )
 # A repeat would act on another node, or on a connection that has none of the earlier writes.
-_NODE_BOUND: Final = frozenset("DEBUG FAILOVER MIGRATE SHUTDOWN WAIT WAITAOF".split())
+_NODE_BOUND: Final = frozenset("DEBUG FAILOVER FT.CURSOR MIGRATE SHUTDOWN WAIT WAITAOF".split())
 # Cheap writes with short replies. A pipeline of only these is sent as one RESPKV.PIPELINE.
 SIMPLE_WRITES: Final = frozenset(
     """
@@ -74,7 +74,16 @@ _MANY_KEYS: Final = tuple(
     "EXISTS JSON.DEBUG JSON.MGET LCS MEMORY MGET OBJECT PFCOUNT SDIFF SINTER SUNION TOUCH XINFO "
     "XREAD ZDIFF ZINTER ZUNION".split()
 )
-KEYLESS_READS: Final = ("DBSIZE", "FT.INFO", "FT.SEARCH", "FT._LIST", "KEYS", "RANDOMKEY", "SCAN")
+KEYLESS_READS: Final = (
+    "DBSIZE",
+    "FT.AGGREGATE",
+    "FT.INFO",
+    "FT.SEARCH",
+    "FT._LIST",
+    "KEYS",
+    "RANDOMKEY",
+    "SCAN",
+)
 _UNNAMED_KEYS: Final = (
     *KEYLESS_READS,
     "CLUSTERSCAN",

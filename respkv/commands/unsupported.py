@@ -15,9 +15,9 @@ _COMMANDS: Final = {
         CLUSTER|CANCELSLOTMIGRATIONS CLUSTER|GETSLOTMIGRATIONS CLUSTER|MIGRATESLOTS
         CLUSTER|MIGRATION CLUSTER|SYNCSLOTS""",
     b"hot key tracking: use `redis-cli --hotkeys` with an LFU policy": b"HOTKEYS",
-    b"aggregation: use FT.SEARCH, and group its results": b"FT.AGGREGATE FT.CURSOR FT.HYBRID",
+    b"hybrid queries: combine the scores with FT.AGGREGATE": b"FT.HYBRID",
+    b"synonyms: list them in the query, as in `car|auto`": b"FT.SYNDUMP FT.SYNUPDATE",
     b"suggestions: use FT.SEARCH with a prefix": b"FT.SUGADD FT.SUGDEL FT.SUGGET FT.SUGLEN",
-    b"changing an index: drop it without DD, and create it again": b"FT.ALTER",
     b"Valkey's import mode": b"CLIENT|IMPORT-SOURCE",
 }
 _FEATURES: Final = {name: feature for feature, names in _COMMANDS.items() for name in names.split()}
@@ -25,7 +25,7 @@ _FEATURES_BY_PREFIX: Final = {
     b"BF.": b"Bloom filters",
     b"CF.": b"cuckoo filters",
     b"CMS.": b"count-min sketches",
-    b"FT.": b"search commands other than FT.CREATE, SEARCH, INFO, DROPINDEX and _LIST",
+    b"FT.": b"search commands other than those in docs/search.md",
     b"TDIGEST.": b"t-digests",
     b"TOPK.": b"top-k lists",
     b"TS.": b"time series",

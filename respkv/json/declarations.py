@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from respkv.commands.common.effects import run_logged
 from respkv.commands.table import HOST_DEPENDENT, READONLY, TABLE, WRITE, Argv, Handler, command
-from respkv.json.budget import Budget
+from respkv.json.budget import PausingBudget
 from respkv.json.editing import Editor, find_document
 from respkv.json.paths import LEGACY_ROOT, Path, compile_paths, is_plain, logged_path
 from respkv.keyspace.event_classes import MODULE
@@ -62,9 +62,10 @@ class _Write:
         """Return the call as it is logged, with each query replaced by its matches."""
         logged = argv.copy()
         queries = [at for at in self._positions(argv) if not is_plain(argv[at])]
-        budget = Budget(len(queries))
+        budget = PausingBudget(len(queries))
         for at, path in zip(queries, compile_paths([argv[at] for at in queries]), strict=True):
             document = find(argv[at - 1])
+            budget.allow(0 if document is None else document.size)
             logged[at] = path.resolved(None if document is None else document.holder()[0], budget)
         return logged
 

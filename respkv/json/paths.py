@@ -9,11 +9,12 @@ from functools import lru_cache
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
-from respkv.json.budget import Budget
+from respkv.json.budget import TOO_MUCH_WORK, Budget
 from respkv.keyspace.types.document import check_depth, parse_json, print_json
 
 PATH_BYTES_MAX: Final = 4096
 QUERIES_BYTES_MAX: Final = 32 << 10  # of one command; compiling takes microseconds a byte
+WRITTEN_MATCHES_MAX: Final = 200_000  # each replica changes them in one step
 RESOLVED: Final = b"\0"  # starts a query that the leader has replaced by its matches
 
 Step = str | int | None  # None is the wildcard
@@ -52,7 +53,10 @@ class Path:
     def resolved(self, tree: Any, budget: Budget) -> bytes:
         """Return a path for the log, which has the same matches in this tree."""
         locations = []
-        for location, _ in self.matches(tree, budget):
+        matches = self.matches(tree, budget)
+        if len(matches) > WRITTEN_MATCHES_MAX:
+            raise CommandError(TOO_MUCH_WORK)
+        for location, _ in matches:
             locations.append(print_json(location))
             budget.charge(len(locations[-1]) // 16)
         return b"%b[%b,[%b]]" % (RESOLVED, print_json(self.text), b",".join(locations))

@@ -2,19 +2,22 @@
 
 import re
 from collections.abc import Iterable
+from functools import partial
+from itertools import islice
 from math import prod
 from typing import Any, Final
 
 import regex
 from jsonpath import JSONPath, JSONPathEnvironment, JSONPathError, JSONPathMatch, NodeList, Parser
-from jsonpath.filter import IntegerLiteral, RelativeFilterQuery
+from jsonpath.filter import FilterQuery, IntegerLiteral, RelativeFilterQuery
 from jsonpath.function_extensions import ExpressionType, FilterFunction
 from jsonpath.segments import JSONPathRecursiveDescentSegment
 
 from respkv.errors import CommandError, quoted
-from respkv.json.budget import TOO_MUCH_WORK, Budget
+from respkv.json.budget import TOO_MUCH_WORK, WORK_MAX, Budget, PausingBudget
 from respkv.keyspace.types.document import print_json
 
+NODES_MAX: Final = 1_000_000  # after any segment; each takes about 200 bytes
 PATTERN_CHARACTERS_MAX: Final = 500
 PATTERN_REPEATS_MAX: Final = 1_000
 # The length of a pattern with a repeat, times that of the string. The library checks its timeout
@@ -50,6 +53,8 @@ class Query:
         """Return the location and the value of each match, or raise CommandError."""
         _environment.budget = budget
         _environment.patterns.clear()
+        if isinstance(budget, PausingBudget):
+            budget.resumed = partial(setattr, _environment, "budget", budget)
         try:
             found = self._path.finditer(tree, filter_context={"root": tree})
             return [(node.parts, node.obj) for node in found]
@@ -57,6 +62,9 @@ class Query:
             raise _invalid(self._text, "too deeply nested") from None
         except (JSONPathError, TypeError) as error:
             raise _invalid(self._text, str(error)) from None
+        finally:
+            if isinstance(budget, PausingBudget):
+                budget.resumed = None  # which refers to the budget
 
 
 def _invalid(text: str, reason: str) -> CommandError:
@@ -110,13 +118,16 @@ class _BoundedPath(JSONPath):
             if isinstance(segment, JSONPathRecursiveDescentSegment):
                 nodes = _with_descendants(nodes)
             _environment.budget.charge(len(nodes) * len(segment.selectors))
-            nodes = [
+            selected = (
                 found
                 for node in nodes
                 if isinstance(node.obj, (dict, list))  # the library would slice a string
                 for selector in segment.selectors
                 for found in selector.resolve(node)
-            ]
+            )
+            nodes = list(islice(selected, NODES_MAX))
+            if len(nodes) == NODES_MAX:
+                raise CommandError(TOO_MUCH_WORK)
         return nodes
 
 
@@ -127,6 +138,8 @@ def _with_descendants(nodes: list[JSONPathMatch]) -> list[JSONPathMatch]:
         node = pending.pop()
         if isinstance(node.obj, (dict, list)):
             found.append(node)
+            if len(found) == NODES_MAX:
+                raise CommandError(TOO_MUCH_WORK)
             _environment.budget.charge(len(node.obj) // 8)
             items: Any = node.obj.items() if isinstance(node.obj, dict) else enumerate(node.obj)
             below = [
@@ -161,6 +174,10 @@ class _Parser(Parser):
     def parse_regex(self, stream: Any) -> Any:
         raise ValueError("write a regular expression as a string")
 
+    def _raise_for_non_comparable_function(self, expr: Any, token: Any) -> None:
+        if not isinstance(expr, FilterQuery):  # see `_Environment.compare`
+            super()._raise_for_non_comparable_function(expr, token)
+
     def _decode_string_literal(self, token: Any) -> str:
         return super()._decode_string_literal(token).encode().decode()  # refuses lone surrogates
 
@@ -188,6 +205,8 @@ class _PatternFunction(FilterFunction):
             raise CommandError(TOO_MUCH_WORK)
         run, microseconds = getattr(_environment.patterns[pattern], self._method), 8 + scan // 100
         while True:  # each attempt pays for all the time that it may take
+            if microseconds > WORK_MAX:  # an attempt cannot pause
+                raise CommandError(TOO_MUCH_WORK)
             budget.charge(microseconds)
             try:
                 return run(value, timeout=microseconds / 1e6) is not None
@@ -237,10 +256,29 @@ class _Environment(JSONPathEnvironment):
         return super().is_truthy(obj)
 
     def compare(self, left: object, operator: str, right: object) -> bool:
+        """As in Redis, a comparison holds if it does for any of the values that a path selects."""
+        if operator in ("&&", "||"):
+            self.budget.charge(1)
+            return super().compare(left, operator, right)
+        if isinstance(left, NodeList) and left:
+            return any(self.compare(each.obj, operator, right) for each in left)
+        if isinstance(right, NodeList) and right:
+            return any(self.compare(left, operator, each.obj) for each in right)
+        if operator == "contains":
+            return self.compare(right, "in", left)
+        if operator == "in":
+            return self._has(right, left)
+        operator = "!=" if operator == "<>" else operator
         if operator == "=~":
             return bool(self.function_extensions["search"](left, right))
         self.budget.charge(1 + _comparison_work(left) + _comparison_work(right))
         return super().compare(left, operator, right)
+
+    def _has(self, whole: object, part: object) -> bool:
+        if isinstance(whole, list):
+            return any(self.compare(part, "==", each) for each in whole)
+        self.budget.charge(1 + (len(whole) // 1_000 if isinstance(whole, str) else 0))
+        return isinstance(whole, (str, dict)) and isinstance(part, str) and part in whole
 
 
 def _comparison_work(value: object) -> int:

@@ -1,18 +1,22 @@
 """JSON.GET and JSON.MGET."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError
-from respkv.json.budget import Budget
+from respkv.json.budget import PausingBudget
 from respkv.json.declarations import read_command
 from respkv.json.editing import find_document
 from respkv.json.formatting import check_reply_size, indented, print_each
-from respkv.json.paths import LEGACY_ROOT, Path, compile_path, compile_paths
+from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path, compile_paths
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import Document, print_json
-from respkv.wire.reply import Reply
+from respkv.scripts.preemption import in_steps, is_running
+from respkv.wire.reply import Reply, SteppedReply
 
+STEPPED_BYTES: Final = 64 << 10
 _LAYOUT: Final = (b"INDENT", b"NEWLINE", b"SPACE")
 
 
@@ -27,7 +31,23 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
     document = find_document(keyspace, argv[1])
     if document is None:
         return None
-    is_legacy, budget = all([path.is_legacy for path in paths]), Budget()
+    if _is_long(document, paths):
+        return _in_steps(partial(_text_of, document.copy(), paths, layout))
+    return _text_of(document, paths, layout)
+
+
+def _is_long(document: Document, paths: list[Path]) -> bool:
+    """Return whether to evaluate in steps. A script or a speculative batch pauses by itself."""
+    is_large = document.size > STEPPED_BYTES and not is_running()
+    return is_large and any([isinstance(path, QueryPath) for path in paths])
+
+
+def _in_steps(work: Callable[[], Reply]) -> Reply:
+    return SteppedReply(in_steps(work), [])
+
+
+def _text_of(document: Document, paths: list[Path], layout: dict[bytes, bytes]) -> bytes:
+    is_legacy, budget = all([path.is_legacy for path in paths]), PausingBudget()
     texts: dict[bytes, bytes] = {}
     size = 0
     for path in paths:
@@ -43,16 +63,27 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @read_command("MGET", -3, keys=(1, -2, 1))
 def get_many(keyspace: Keyspace, argv: Argv) -> Reply:
-    path, budget = compile_path(argv[-1]), Budget(len(argv))
+    path, keys = compile_path(argv[-1]), argv[1:-1]
+    documents: dict[bytes, Document] = {}
+    for key in keys:
+        value = keyspace.lookup(key)
+        if isinstance(value, Document):
+            documents[key] = value
+    if any([_is_long(each, [path]) for each in documents.values()]):
+        copies = {key: each.copy() for key, each in documents.items()}
+        return _in_steps(partial(_texts_of, keys, copies, path))
+    return _texts_of(keys, documents, path)
+
+
+def _texts_of(keys: list[bytes], documents: dict[bytes, Document], path: Path) -> Reply:
+    budget = PausingBudget(len(keys) + 2)
     texts: dict[bytes, bytes] = {}
     excess = 0  # over the sizes of the documents, since matches can overlap
-    for key in argv[1:-1]:
-        value = keyspace.lookup(key)
-        if isinstance(value, Document) and key not in texts:
-            texts[key] = _selected(value, path, path.is_legacy, budget)
-            excess += len(texts[key]) - value.size
-            check_reply_size(excess)
-    return [texts.get(key) or None for key in argv[1:-1]]
+    for key, document in documents.items():
+        texts[key] = _selected(document, path, path.is_legacy, budget)
+        excess += len(texts[key]) - document.size
+        check_reply_size(excess)
+    return [texts.get(key) or None for key in keys]
 
 
 def _parse_options(argv: Argv) -> tuple[list[Path], dict[bytes, bytes]]:
@@ -73,10 +104,12 @@ def _parse_options(argv: Argv) -> tuple[list[Path], dict[bytes, bytes]]:
     return compile_paths(paths) or [LEGACY_ROOT], layout
 
 
-def _selected(document: Document, path: Path, is_legacy: bool, budget: Budget) -> bytes:
+def _selected(document: Document, path: Path, is_legacy: bool, budget: PausingBudget) -> bytes:
     """Return the text of the matches; empty if a legacy path has none."""
     if path.is_root:
         return document.dump() if is_legacy else b"[%b]" % document.dump()
+    if isinstance(path, QueryPath):
+        budget.allow(document.size)
     values = path.values(document.holder()[0], budget)
     if is_legacy:
         return print_json(values[0]) if values else b""

@@ -131,7 +131,7 @@ class Node:
         self._closing_when_answered: dict[int, Session] = {}  # by client id
         self.loop = loop
         self.alarms = Alarms()
-        self.readiness = Readiness(self.alarms)
+        self.readiness = Readiness(self.alarms, self._indexing_progress)
         self.fault_hook = FaultHook()
         self.pubsub = PubSub(lambda: self.mode)
         self.scripts = ScriptCache()
@@ -217,6 +217,9 @@ class Node:
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""
         return self.mode.snapshot_managers()
+
+    def _indexing_progress(self) -> str:
+        return self.search.startup_progress()
 
     def _send_messages(self) -> None:
         if self.cluster is not None:

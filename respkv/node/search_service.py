@@ -18,6 +18,12 @@ class SearchService(Protocol):
     def indexer_of(self, keyspace: Keyspace) -> object:
         """Return the indexes of a keyspace, for the FT commands."""
 
+    def startup_progress(self) -> str:
+        """Describe the builds that a starting node has yet to finish; empty if there are none."""
+
+    def for_client(self, client: Session, command: Command) -> Command:
+        """Return an INDEXED command, or a copy with the replies that this client's library needs."""
+
     def pending_keys(self) -> int:
         """Return how many keys must still be examined before all indexes are current."""
 

@@ -1,7 +1,8 @@
 """Cooperative preemption: suspends a long script so that other clients are served, or aborts it.
 
 A script cannot be written as a generator like respkv's own incremental work. It runs in a greenlet
-instead, which can be suspended at any checkpoint and resumed later.
+instead, which can be suspended at any checkpoint and resumed later. Long JSON paths and the
+indexing of a large document use the same mechanism.
 """
 
 from collections.abc import Callable
@@ -10,9 +11,13 @@ from typing import Any, Final, Generic, TypeVar
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from respkv.scripts.shebang import Program
+from respkv.steps import Steps
 
 Result = TypeVar("Result")
 IDLE_MAX: Final = 8  # pooled greenlets; creating one takes longer than a short script
+# numpy reads ten frames of the C stack before it reuses a large array. Those beyond the start of a
+# greenlet are garbage, and crash the process. Each level of padding adds at least three frames.
+PADDING_LEVELS: Final = 4
 
 
 class Task(Generic[Result]):
@@ -42,7 +47,7 @@ class Task(Generic[Result]):
         """
         global _current
         if self._stack is None:
-            self._stack = _idle.pop() if _idle else greenlet(_serve)
+            self._stack = _idle.pop() if _idle else _new_stack()
         self.caller = getcurrent()
         outer, _current = _current, self
         try:
@@ -87,15 +92,20 @@ def is_running() -> bool:
     return _current is not None
 
 
-def _serve(first: Task[Any]) -> None:
+def _new_stack() -> Any:
+    stack = greenlet(_serve)
+    stack.switch(PADDING_LEVELS)
+    return stack
+
+
+def _serve(padding: int) -> None:
     """Execute successive tasks in this greenlet, without retaining a finished one."""
-    tasks = [first]
-    del first
-    while True:
-        caller = _do(tasks.pop())
-        if caller is None:
-            return
-        tasks.append(caller.switch())
+    if padding:
+        next(map(_serve, [padding - 1]))  # a direct call would add no C frame
+        return
+    caller: Any = getcurrent().parent
+    while caller is not None:
+        caller = _do(caller.switch())
 
 
 def _do(task: Task[Any]) -> Any:
@@ -111,3 +121,15 @@ def _do(task: Task[Any]) -> Any:
 
 _idle: Final[list[Any]] = []
 _current: Task[Any] | None = None  # the task whose stack is active
+
+
+def in_steps(work: Callable[[], Result]) -> Steps[Result]:
+    """Run any function as incremental work: each `checkpoint` in it ends a step."""
+    task = Task(work, _always)
+    while not task.resume():
+        yield 0
+    return task.result
+
+
+def _always() -> bool:
+    return True

@@ -1,47 +1,75 @@
-"""FT.SEARCH and FT.INFO. They are never logged, because indexes are not replicated state."""
+"""The commands that read an index. They are never logged, because indexes are not replicated state."""
 
 from typing import Final
 
 from respkv.acl.selector import READ
 from respkv.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES, Argv, command
-from respkv.errors import CommandError, StillIndexing
+from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
-from respkv.search.definitions import checked_schema
-from respkv.search.documents import whole_source
+from respkv.search.aggregation.replies import aggregated, next_part
+from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
+from respkv.search.definitions import checked_schema, index_name
+from respkv.search.documents import Sources
 from respkv.search.indexer import Indexer, LocalIndex
-from respkv.semantics import SEARCH_SEMANTICS
-from respkv.wire.reply import Reply
+from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
+from respkv.wire.reply import OK, Reply
 
 _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
-# TRYAGAIN would tell the client that the whole script has had no effect.
-_NOT_READY_IN_SCRIPT: Final = (
-    b"ERR this node is still indexing, and a script cannot wait; FT.INFO shows the progress"
-)
 
 
 @command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS)
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
-    indexer, local = _find(keyspace, argv)
-    if not indexer.make_current(local):
-        raise _not_ready(keyspace, argv)
-    return local.index.search(
-        argv[2:], lambda key: whole_source(keyspace.lookup(key), keyspace.now_ms)
-    )
+    return _current(keyspace, argv).index.search(argv[2:], Sources(keyspace))
+
+
+@command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS)
+def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
+    local = _current(keyspace, argv)
+    return aggregated(*local.index.aggregate(argv[2:], Sources(keyspace)), local.cursors)
+
+
+@command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
+         since=AGGREGATE_SEMANTICS)  # fmt: skip
+def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
+    action, arguments, count = argv[1].upper(), Arguments(argv[4:]), 0
+    if action not in (b"READ", b"DEL"):
+        raise unsupported(f"FT.CURSOR {quoted(argv[1])}")
+    number = parse_count(argv[3], "a cursor")
+    if action == b"READ" and arguments.accept(b"MAXIDLE"):  # redis-py sends it; Redis ignores it
+        arguments.take("MAXIDLE")
+    if action == b"READ" and arguments.accept(b"COUNT"):
+        count = parse_count(arguments.take("COUNT"), "COUNT", 1)
+    if arguments.remaining:
+        raise BadSyntax
+    cursors = _find(keyspace, argv)[1].cursors
+    found = cursors.take(number)
+    found.count = count or found.count
+    return OK if action == b"DEL" else next_part(cursors, found, number)
 
 
 @command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS)
 def info(keyspace: Keyspace, argv: Argv) -> Reply:
+    local = _find(keyspace, argv)[1]
+    if not local.is_in_long_build():
+        _current(keyspace, argv)
+    return local.index.info(local.fraction_indexed(), len(local.cursors))
+
+
+def _current(keyspace: Keyspace, argv: Argv) -> LocalIndex:
     indexer, local = _find(keyspace, argv)
-    if not (local.is_in_long_build() or indexer.make_current(local)):
-        raise _not_ready(keyspace, argv)
-    return local.index.info(local.fraction_indexed())
-
-
-def _not_ready(keyspace: Keyspace, argv: Argv) -> CommandError:
-    return CommandError(_NOT_READY_IN_SCRIPT) if keyspace.context.in_script else StillIndexing(argv)
+    if indexer.make_current(local):
+        return local
+    progress = b"%d keys are left" % local.backlog_size()
+    if local.is_building:
+        progress = b"%d %% of the index is built" % (100 * local.fraction_indexed())
+    if keyspace.context.in_script:  # TRYAGAIN would say that the whole script has had no effect
+        raise CommandError(
+            b"ERR this node is still indexing, and a script cannot wait: " + progress
+        )
+    raise StillIndexing(argv, progress)
 
 
 def _find(keyspace: Keyspace, argv: Argv) -> tuple[Indexer, LocalIndex]:
     checked_schema(keyspace, argv, READ)
     indexer: Indexer = keyspace.node.services.indexer_of(keyspace)
-    return indexer, indexer.by_name[argv[1]]
+    return indexer, indexer.by_name[index_name(argv)]

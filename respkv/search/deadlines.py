@@ -17,11 +17,10 @@ class DocumentDeadlines:
         self._entries = SortedList()  # each is a big-endian deadline followed by the key
         self._shards: list[dict[bytes, bytes]] = [{} for _ in range(SHARDS)]
 
-    def __contains__(self, key: bytes) -> bool:
-        return key in self._shards[hash(key) % SHARDS]
-
     def set(self, key: bytes, deadline_ms: int) -> None:
         """Replace the deadline of a key; -1 removes it."""
+        if deadline_ms < 0 and not self.memory_bytes:
+            return
         shard = self._shards[hash(key) % SHARDS]
         if entry := shard.pop(key, None):
             self._entries.remove(entry)

@@ -1,4 +1,4 @@
-"""The commands that create, list and drop indexes. They need no index, and so not the extra."""
+"""The commands that create, change, list and drop indexes. They need no index, and so not the extra."""
 
 from functools import lru_cache
 from typing import Final
@@ -25,9 +25,10 @@ from respkv.keyspace.cluster_wide.indexes import pack_definition
 from respkv.keyspace.cluster_wide.versioned import DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import permissions_in
+from respkv.search.arguments import invalid, unsupported
 from respkv.search.documents import has_type
 from respkv.search.schema import Schema, parse_schema
-from respkv.semantics import SEARCH_SEMANTICS
+from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
 from respkv.wire.reply import OK, Reply, SetReply
 
 INDEXES_MAX: Final = 1_000
@@ -58,6 +59,22 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
         raise CommandError(b"ERR the name of an index may have at most %d bytes" % NAME_BYTES_MAX)
     _check_access(keyspace, argv, parse_schema(argv[2:]), selector.READ)
     return _change(keyspace, PUT, pack_definition(argv[1:]))
+
+
+@command(name="FT.ALTER", arity=-6, flags=_CHANGES | DENYOOM, group="search",
+         since=AGGREGATE_SEMANTICS)  # fmt: skip
+def alter(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Append fields to the definition. Each node then builds the index again."""
+    before = checked_schema(keyspace, argv, selector.READ)
+    if argv[2].upper() == b"SKIPINITIALSCAN":
+        raise unsupported("the option SKIPINITIALSCAN of FT.ALTER")
+    if [word.upper() for word in argv[2:4]] != [b"SCHEMA", b"ADD"]:
+        raise invalid("FT.ALTER needs SCHEMA ADD and at least one field")
+    arguments = [*keyspace.indexes.by_name[argv[1]], *argv[4:]]
+    after = list(parse_schema(arguments).fields.values())
+    if len(after) == len(before.fields) or after[: len(before.fields)] != [*before.fields.values()]:
+        raise invalid("the first added field may not have the name of a field's option")
+    return _change(keyspace, PUT, pack_definition([argv[1], *arguments]))
 
 
 @command(name="FT.DROPINDEX", arity=-2, flags=_CHANGES, group="search", categories=("dangerous",),
@@ -112,29 +129,36 @@ def list_definitions(keyspace: Keyspace, argv: Argv) -> Reply:
     return [[name, *arguments] for name, arguments in keyspace.indexes.by_name.items()]
 
 
+def index_name(argv: Argv) -> bytes:
+    """Return the name of the index that a call uses."""
+    return argv[2 if argv[0].upper() == b"FT.CURSOR" else 1]
+
+
 def deletes_documents(argv: Argv) -> bool:
     """Return whether a call of FT.DROPINDEX has the option DD."""
     return len(argv) == 3 and argv[2].upper() == b"DD"
 
 
 def checked_schema(keyspace: Keyspace, argv: Argv, access: int) -> Schema:
-    """Return the schema of the index argv[1], if the caller has this access to all its keys.
+    """Return the schema of a call's index, if the caller has this access to all its keys.
 
     Raises:
         CommandError: otherwise.
     """
     _check_database(keyspace)
-    arguments = keyspace.indexes.by_name.get(argv[1])
-    if arguments is None:  # clients look for one phrase or the other
-        raise CommandError(b"Unknown index name: no such index '%b'" % quoted(argv[1][:128]))
+    arguments = keyspace.indexes.by_name.get(name := index_name(argv))
+    if arguments is None:
+        # Clients look for one of three phrases. After FT.DROPINDEX, some compare the whole text.
+        more = b": no such index; '%b' not found" % quoted(name[:128])
+        raise CommandError(b"Unknown index name" + more * (argv[0].upper() != b"FT.DROPINDEX"))
     schema = _schema_of(*arguments)
     _check_access(keyspace, argv, schema, access)
     return schema
 
 
 def index_denial(keyspace: Keyspace, user: User, argv: Argv) -> Denial | None:
-    """Return why a user may not use the existing index argv[1], for ACL LOG and ACL DRYRUN."""
-    arguments = keyspace.indexes.by_name.get(argv[1])
+    """Return why a user may not use a call's existing index, for ACL LOG and ACL DRYRUN."""
+    arguments = keyspace.indexes.by_name.get(index_name(argv))
     if arguments is None:
         return None
     deletes = argv[0].upper() == b"FT.DROPINDEX" and deletes_documents(argv)

@@ -1,10 +1,20 @@
 """Which stored values an index covers, and what it reads of them."""
 
-from typing import Any
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
 
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.later_reads import LaterReads
 from respkv.keyspace.types.document import Document
 from respkv.keyspace.types.values import Value, type_name
 from respkv.search.schema import Schema
+
+Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
+Load = Callable[[bytes], Source | Callable[[], Source]]
+
+CACHED_BYTES_MAX: Final = 2 << 20
+_LOOKUP_BYTES: Final = 2_000  # a lookup takes as long as loading this much
 
 
 def has_type(schema: Schema, value: Value | None) -> bool:
@@ -14,7 +24,7 @@ def has_type(schema: Schema, value: Value | None) -> bool:
     )
 
 
-def indexed_source(schema: Schema, value: Any, now_ms: int) -> bytes | dict[bytes, bytes]:
+def indexed_source(schema: Schema, value: Any, now_ms: int) -> Source:
     """Like `whole_source`, without the fields of a hash that the schema does not name."""
     if isinstance(value, Document):
         return value.dump()
@@ -25,7 +35,7 @@ def indexed_source(schema: Schema, value: Any, now_ms: int) -> bytes | dict[byte
     }
 
 
-def whole_source(value: Any, now_ms: int) -> bytes | dict[bytes, bytes]:
+def whole_source(value: Any, now_ms: int) -> Source:
     """Return the text of a JSON document, or the unexpired fields of a hash in either form."""
     if isinstance(value, Document):
         return value.dump()
@@ -34,3 +44,34 @@ def whole_source(value: Any, now_ms: int) -> bytes | dict[bytes, bytes]:
         for field in value.deadlines.first_fields(value.count_expired(now_ms)):
             del fields[field]
     return fields
+
+
+class Sources:
+    """The documents of one command's reply. Beyond `CACHED_BYTES_MAX`, it reads no record yet."""
+
+    def __init__(self, keyspace: Keyspace) -> None:
+        self._keyspace = keyspace
+        self._later: LaterReads | None = None
+        self._room = CACHED_BYTES_MAX
+
+    def __call__(self, key: bytes) -> Source | Callable[[], Source]:
+        """Return the source of an existing document, or a function that reads it as it is now."""
+        keyspace = self._keyspace
+        if self._room < 0:
+            self._later = self._later or LaterReads(keyspace)
+            if read := self._later.reader(key):
+                return partial(_source_of, read, keyspace.now_ms)
+        source = whole_source(keyspace.lookup(key), keyspace.now_ms)
+        self._room -= _LOOKUP_BYTES + size_of(source)
+        return source
+
+
+def _source_of(read: Callable[[], Value], now_ms: int) -> Source:
+    return whole_source(read(), now_ms)
+
+
+def size_of(source: Source) -> int:
+    """Return about the size of a document in a reply."""
+    if isinstance(source, bytes):
+        return len(source)
+    return sum(map(len, source.values()), 200 * len(source))  # a field costs as much to send

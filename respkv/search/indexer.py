@@ -1,16 +1,23 @@
 """Keeps a node's indexes equal to a keyspace; see "Indexes follow the keyspace" in DESIGN.md."""
 
 import logging
+import math
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from respkv.errors import CommandError, LogTimeBehind
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.memory_estimate import memory_of
+from respkv.scripts.preemption import checkpoint, in_steps, is_running
+from respkv.search.aggregation.cursors import Cursors
 from respkv.search.deadlines import DocumentDeadlines
-from respkv.search.documents import has_type, indexed_source
+from respkv.search.documents import Source, has_type, indexed_source
 from respkv.search.schema import Schema, parse_schema
-from respkv.steps import Prefetch, Steps
+from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
 
 if TYPE_CHECKING:
@@ -21,6 +28,7 @@ logger = logging.getLogger("respkv")
 # Work is measured in bytes of documents, and each key adds KEY_WORK.
 KEY_WORK: Final = 300
 STEP_WORK: Final = 4_000  # about a millisecond
+BUILD_SPEEDUP: Final = 16  # a build takes this much more work in a step
 INLINE_WORK_MAX: Final = 1_000_000  # the most that is done without serving other clients
 INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a database this small
 
@@ -33,68 +41,204 @@ NewIndex = Callable[[bytes, Schema], "Index"]
 FreeSome = Callable[[], bool]
 
 
-class Build:
-    """One walk over the database, for the indexes that were defined at the same time."""
+def _size_of(source: Source) -> int:
+    return len(source) if isinstance(source, bytes) else sum(map(len, source.values()))
+
+
+class Walk:
+    """Lists the keys of the database once, for the indexes that were defined at the same time."""
 
     def __init__(self, keyspace: Keyspace) -> None:
         self.total = keyspace.databases[0].size()
         self.visited = 0
-        self.keys: list[bytes] = []  # visited, and not yet indexed
         self._walk = KeyWalk(keyspace, 0)
         self._steps: Steps[list[bytes]] | None = None
 
-    def is_walking(self) -> bool:
-        """Return whether `fetch` may find more keys."""
-        return self._walk.has_more()
-
-    def fetch(self, prefixes: tuple[bytes, ...]) -> int:
-        """Take a step toward the next `keys`; it may be a `Prefetch`."""
-        self._steps = self._steps or self._walk.step()
+    def advance(self, indexes: "list[LocalIndex]") -> int:
+        """Take a step, which may be a `Prefetch`, and give the indexes their keys."""
         try:
+            self._steps = self._steps or self._walk.step()
             return next(self._steps)
         except StopIteration as end:
             self._steps = None
             self.visited += len(end.value)
-            self.keys = [key for key in end.value if key.startswith(prefixes)]
-            return 0
+            for local in indexes:
+                local.add_found([key for key in end.value if key.startswith(local.schema.prefixes)])
+        except Exception:
+            for local in indexes:
+                local.fail()
+                local.walk = None
+        if not self._walk.has_more():
+            for local in indexes:
+                local.walk = None
+        return 0
 
 
 class LocalIndex:
-    """An index on this node, and how far it is from complete."""
+    """An index on this node, and what it lacks. No other index can delay it.
 
-    def __init__(self, name: bytes, arguments: list[bytes], new: NewIndex, build: Build) -> None:
+    Each covered key is indexed as it is stored, unless it is in `Keyspace.touched`, in `backlog`,
+    past its deadline, or ahead of the build.
+    """
+
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        index: "Index",
+        arguments: list[bytes],
+        walk: Walk,
+        cursors: Cursors,
+    ) -> None:
         self.arguments = arguments
-        self.schema = parse_schema(arguments)
-        self.index = new(name, self.schema)
-        self.build: Build | None = build
+        self.schema = index.schema
+        self.index = index
+        self.cursors = cursors
+        self.walk: Walk | None = walk
+        self.is_building = True
         self.has_failed = False
+        self.backlog: dict[bytes, None] = {}
+        self.deadlines = DocumentDeadlines()
+        self._keyspace = keyspace
+        self._database = keyspace.databases[0]
+        self._is_large = walk.total > INLINE_BUILD_KEYS
+        self._found: deque[bytes] = deque()  # by the walk, and not yet indexed
+        self._found_count = 0
+        self._job: Steps[None] | None = None  # a change of the index that has paused
+        index.begin_build()
+
+    def add_found(self, keys: list[bytes]) -> None:
+        self._found += keys
+        self._found_count += len(keys)
 
     def is_in_long_build(self) -> bool:
         """Return whether only the background task may finish its build."""
-        return self.build is not None and self.build.total > INLINE_BUILD_KEYS
+        return self.is_building and self._is_large
 
     def fraction_indexed(self) -> float:
         """Return the progress of its build, which is 1 only when that has ended."""
-        return 1.0 if self.build is None else self.build.visited / (self.build.total + 1)
+        if not self.is_building:
+            return 1.0
+        walked = 1.0 if self.walk is None else self.walk.visited / (self.walk.total + 1)
+        return walked * (self._found_count - len(self._found)) / (self._found_count + 1)
+
+    def backlog_size(self) -> int:
+        """Return the number of keys that have changed or expired since they were indexed."""
+        size = len(self.backlog) + self.deadlines.count_before(self._keyspace.now_ms)
+        return size + (self._job is not None)
+
+    def pending_keys(self) -> int:
+        """Return how many keys must still be indexed, without those ahead of the walk."""
+        return self.backlog_size() + len(self._found)
+
+    def is_nearly_current(self, keys_max: int) -> bool:
+        """Return whether so few and such small keys are left that a command can index them."""
+        if self.is_building or self._job is not None or self.backlog_size() > keys_max:
+            return False
+        found = map(self._database.get_cached, self.backlog)
+        return sum([memory_of(b"", each) for each in found if each]) < INLINE_WORK_MAX // 8
+
+    def has_work(self) -> bool:
+        """Return whether `advance` can do something now."""
+        if self.is_building:
+            return self._job is not None or bool(self._found) or self.walk is None
+        return self.backlog_size() > 0
+
+    def advance(self) -> int:
+        """Index for about a millisecond; return the work done."""
+        work = 0
+        while work < STEP_WORK and self.has_work():
+            try:
+                work += self._begin_job() if self._job is None else 0
+                if self._job is not None and next(self._job, None) is not None:
+                    return work + STEP_WORK
+            except Exception:  # a damaged record, or a bug: neither may lead to a partial result
+                self.fail()
+            self._job = None
+            work += KEY_WORK
+        return work
+
+    def _begin_job(self) -> int:
+        """Choose the next change, and return its work."""
+        if self.is_building:
+            return self._begin_batch()
+        key = self.backlog.popitem()[0] if self.backlog else self.deadlines.first_key()
+        source = self._read(key)
+        if source is None:
+            self._job = in_steps(partial(self.index.remove, key))
+            return 0
+        self._job = in_steps(partial(self.index.put, key, source))
+        return _size_of(source)
+
+    def _begin_batch(self) -> int:
+        if not self._found:
+            self._job = in_steps(self._end_build)
+            return 0
+        documents, work = [], 0
+        while self._found and work < BUILD_SPEEDUP * STEP_WORK:
+            key = self._found.popleft()
+            work += 4 * KEY_WORK  # a build saves on words, and little on keys
+            if (source := self._read(key)) is not None:
+                documents.append((key, source))
+                work += _size_of(source)
+        self._job = in_steps(partial(self.index.put_all, documents))
+        return work // BUILD_SPEEDUP
+
+    def _read(self, key: bytes) -> Source | None:
+        """Return what is to be indexed of a key, and note its deadline."""
+        database, now_ms = self._database, self._keyspace.now_ms
+        self.deadlines.set(key, -1)
+        try:
+            value = None if database.has_expired(key, now_ms) else database.peek(key)
+            if not has_type(self.schema, value):
+                return None
+            source = indexed_source(self.schema, value, now_ms)
+        except RecordLost:
+            return None
+        self.deadlines.set(key, database.next_expiry_ms(key, now_ms))
+        return source
+
+    def _end_build(self) -> None:
+        try:
+            self.index.end_build()
+        finally:
+            self.is_building = False
+
+    def fail(self) -> None:
+        if not self.has_failed:
+            logger.exception("indexing has failed, so searches in the affected index get an error")
+        self.has_failed = True
+
+    def free_some(self) -> bool:
+        """Free part of an index that is no longer used; return whether more is left."""
+        if self._job is not None:  # dropped, it would run to its end in one step
+            with suppress(Exception):
+                if next(self._job, None) is not None:
+                    return True
+            self._job = None
+        return self.deadlines.free_some() or self.index.free_some()
 
 
 class Indexer:
     """The indexes of one database. It reads the keyspace, and changes neither it nor its cache.
 
-    Each covered key is indexed as it is stored, unless it is in `Keyspace.touched`, in the backlog,
-    past its deadline, or ahead of a build. `free` gets what is to be freed incrementally.
+    `free` gets what is to be freed incrementally.
     """
 
-    def __init__(self, keyspace: Keyspace, new: NewIndex, free: Callable[[FreeSome], None]) -> None:
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        new: NewIndex,
+        new_cursors: Callable[[], Cursors],
+        free: Callable[[FreeSome], None],
+    ) -> None:
         self.by_name: dict[bytes, LocalIndex] = {}
         self._keyspace = keyspace
         self._database = keyspace.databases[0]
         self._new = new
+        self._new_cursors = new_cursors
         self._free = free
         self._version = 0  # of the definitions
-        self.prefixes: tuple[bytes, ...] = ()  # of all indexes
-        self._backlog: dict[bytes, None] = {}
-        self._deadlines = DocumentDeadlines()
+        self._turn = 0
         self._touched: set[bytes] = set()
         keyspace.touched = self._touched
 
@@ -106,61 +250,76 @@ class Indexer:
         """Stop collecting changes, and free the indexes."""
         if self._keyspace.touched is self._touched:
             self._keyspace.touched = None
-        for local in self.by_name.values():
-            self._free(local.index.free_some)
-        self._free(self._deadlines.free_some)
+        while self.by_name:
+            self._free(self.by_name.popitem()[1].free_some)
 
     def count_memory(self) -> None:
         """Update the estimated memory of all indexes, which counts toward `maxmemory`."""
         memory = self._keyspace.local.index_memory
-        memory.used_bytes, memory.key_bytes = self._deadlines.memory_bytes, []
+        memory.used_bytes, memory.key_bytes = 0, []
         for local in self.by_name.values():
-            memory.used_bytes += local.index.memory_bytes()
+            memory.used_bytes += local.index.memory_bytes() + local.deadlines.memory_bytes
             memory.key_bytes.append((local.schema.prefixes, local.index.mean_document_bytes()))
-        if not self._backlog:
+        if not any([local.backlog for local in self.by_name.values()]):
             memory.evicted_bytes = 0
 
     # --- finding work ------------------------------------------------------------------------
 
     def collect(self) -> None:
-        """Adopt the current definitions, and move the changed keys to the backlog."""
+        """Move the changed keys to the backlogs, and adopt the current definitions."""
+        if self._touched:
+            changed = sorted(self._touched)  # so that a simulation does not depend on the hash seed
+            self._touched.clear()
+            for local in self.by_name.values():
+                prefixes = local.schema.prefixes
+                local.backlog |= {key: None for key in changed if key.startswith(prefixes)}
         if self._version != self._keyspace.indexes.version:
             self._adopt_definitions()
-        if self._touched:
-            prefixes = self.prefixes
-            # Sorted, so that a simulation does not depend on the hash seed.
-            changed = sorted([key for key in self._touched if key.startswith(prefixes)])
-            self._backlog.update(dict.fromkeys(changed))
-            self._touched.clear()
 
     def _adopt_definitions(self) -> None:
-        definitions = self._keyspace.indexes
+        keyspace, definitions = self._keyspace, self._keyspace.indexes
         for name, local in list(self.by_name.items()):
             if definitions.by_name.get(name) is not local.arguments:
-                self._free(self.by_name.pop(name).index.free_some)
-        build = Build(self._keyspace)
+                self._free(self.by_name.pop(name).free_some)
+        walk = Walk(keyspace)
         for name, arguments in definitions.by_name.items():
             if name not in self.by_name:
-                self.by_name[name] = LocalIndex(name, arguments, self._new, build)
-        self.prefixes = _prefixes_of(list(self.by_name.values()))
+                index = self._new(name, parse_schema(arguments))
+                self.by_name[name] = LocalIndex(
+                    keyspace, index, arguments, walk, self._new_cursors()
+                )
         self._version = definitions.version
 
-    def backlog_size(self) -> int:
-        """Return the number of keys that have changed or expired since they were indexed."""
-        return len(self._backlog) + self._deadlines.count_before(self._keyspace.now_ms)
+    def built(self) -> list[LocalIndex]:
+        """Return the indexes whose build has ended."""
+        return [local for local in self.by_name.values() if not local.is_building]
 
-    def count_expiring(self, time_ms: int) -> int:
-        """Return how many documents join the backlog once log time reaches `time_ms`."""
-        return self._deadlines.count_before(time_ms)
-
-    def builds(self) -> list[Build]:
-        """Return the unfinished builds."""
-        return list({local.build: None for local in self.by_name.values() if local.build})
+    def walks(self) -> list[Walk]:
+        """Return the unfinished walks."""
+        return list({local.walk: None for local in self.by_name.values() if local.walk})
 
     # --- doing it ----------------------------------------------------------------------------
 
+    def advance(self) -> int | None:
+        """Take a step for the next index or walk in turn. It may be a `Prefetch`; None: all done."""
+        busy = [local for local in self.by_name.values() if local.has_work()]
+        waiting: list[Walk | LocalIndex] = [*self.walks(), *busy]
+        if not waiting:
+            return None
+        self._turn += 1
+        chosen = waiting[self._turn % len(waiting)]
+        if isinstance(chosen, Walk):
+            return self._walk_on(chosen)
+        chosen.advance()
+        return 0
+
+    def _walk_on(self, walk: Walk) -> int:
+        return walk.advance([local for local in self.by_name.values() if local.walk is walk])
+
     def make_current(self, local: LocalIndex) -> bool:
         """Make the index equal to the keyspace; return False if that would take too long.
+
+        A script or a speculative batch can pause, so it indexes any number of changed keys.
 
         Raises:
             CommandError: indexing has failed.
@@ -168,86 +327,18 @@ class Indexer:
         """
         if local.is_in_long_build():
             return False
-        if self.backlog_size() * KEY_WORK > INLINE_WORK_MAX:
+        work_left = math.inf if is_running() else INLINE_WORK_MAX
+        if local.backlog_size() * KEY_WORK > work_left:
             return False
-        if local.build or self.backlog_size():
-            work = self.drain(INLINE_WORK_MAX)
-            while local.build and work < INLINE_WORK_MAX:
-                work += self.build_some(local.build)
-            self.count_memory()
-            if local.build or self.backlog_size():
+        while local.is_building or local.backlog_size():
+            if work_left < 0 or checkpoint() or self.by_name.get(local.index.name) is not local:
                 return False
+            if local.walk:
+                self._walk_on(local.walk)
+            work_left -= local.advance()
+            self.count_memory()
         if local.has_failed:
             raise CommandError(INCOMPLETE)
-        if self._deadlines.count_before(self._keyspace.context.leader_ms):
+        if local.deadlines.count_before(self._keyspace.context.leader_ms):
             raise LogTimeBehind
         return True
-
-    def drain(self, work_max: int) -> int:
-        """Shrink the backlog with at most about `work_max`; return the work done."""
-        work, indexes = 0, list(self.by_name.values())
-        for _ in range(self.backlog_size()):
-            if work >= work_max:
-                break
-            if self._backlog:
-                work += self._index(self._backlog.popitem()[0], indexes)
-            elif self._deadlines.count_before(self._keyspace.now_ms):
-                work += self._index(self._deadlines.first_key(), indexes)
-        return work
-
-    def build_some(self, build: Build) -> int | Prefetch:
-        """Take one step of a build; return the work done, or the records to read first."""
-        indexes = [local for local in self.by_name.values() if local.build is build]
-        work = 0
-        while build.keys and work < STEP_WORK:
-            work += self._index(build.keys.pop(), indexes)
-        if work:
-            return work
-        if build.is_walking():
-            try:
-                return build.fetch(_prefixes_of(indexes))
-            except Exception:
-                _fail(indexes)
-        for local in indexes:
-            local.build = None
-        return 0
-
-    def _index(self, key: bytes, indexes: list[LocalIndex]) -> int:
-        """Bring these indexes up to date for one key; return the work done."""
-        database, now_ms = self._database, self._keyspace.now_ms
-        covering = [local for local in indexes if key.startswith(local.schema.prefixes)]
-        work, deadline_ms = KEY_WORK, -1
-        try:
-            value = None if database.has_expired(key, now_ms) else database.peek(key)
-            for local in covering:
-                if has_type(local.schema, value):
-                    source = indexed_source(local.schema, value, now_ms)
-                    local.index.put(key, source)
-                    work += len(source) if isinstance(source, bytes) else _size_of(source)
-                    deadline_ms = database.next_expiry_ms(key, now_ms)
-                else:
-                    local.index.remove(key)
-        except RecordLost:
-            for local in covering:
-                local.index.remove(key)
-        except Exception:  # a damaged record, or a bug: neither may lead to a partial result
-            _fail(covering)
-        # The other indexes may need an earlier deadline, so a build must not replace it.
-        if len(indexes) == len(self.by_name) or key not in self._deadlines:
-            self._deadlines.set(key, deadline_ms)
-        return work
-
-
-def _prefixes_of(indexes: list[LocalIndex]) -> tuple[bytes, ...]:
-    return tuple({prefix for local in indexes for prefix in local.schema.prefixes})
-
-
-def _size_of(fields: dict[bytes, bytes]) -> int:
-    return sum(map(len, fields.values()))
-
-
-def _fail(indexes: list[LocalIndex]) -> None:
-    if not all([local.has_failed for local in indexes]):
-        logger.exception("indexing has failed, so searches in the affected indexes get an error")
-    for local in indexes:
-        local.has_failed = True

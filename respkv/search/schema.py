@@ -123,7 +123,7 @@ def _parse_option(arguments: Arguments, schema: Schema) -> None:
         schema.score = parse_amount(arguments.take(option), option, 1)
     elif option == "STOPWORDS":
         schema.stopwords = arguments.counted(option, STOPWORDS_MAX)
-    elif option in ("MAXTEXTFIELDS", "NOHL"):  # they concern FT.ALTER and HIGHLIGHT only
+    elif option in ("MAXTEXTFIELDS", "NOHL"):  # they concern Redis' limits and HIGHLIGHT only
         schema.flags.append(option)
     elif option in _UNSUPPORTED:
         raise unsupported(f"the option {option} of FT.CREATE")

@@ -1,4 +1,4 @@
-"""Fuzzes the queries and options of FT.SEARCH, and the definitions of FT.CREATE.
+"""Fuzzes FT.SEARCH, the stages and expressions of FT.AGGREGATE, and the definitions of FT.CREATE.
 
 Each input must get a reply or a CommandError. Two indexes hold the same documents after different
 histories, and must reply alike.
@@ -14,9 +14,13 @@ import warnings
 from random import Random
 
 from respkv.errors import CommandError
+from respkv.search.aggregation import functions
+from respkv.search.aggregation.cursors import Cursors
+from respkv.search.aggregation.replies import aggregated
 from respkv.search.index.index import Index
 from respkv.search.schema import parse_schema
-from respkv.wire.reply import encode
+from respkv.steps import finish
+from respkv.wire.reply import SteppedReply, encode
 
 DEFINITION = (
     "ON JSON PREFIX 1 k SCHEMA $.t AS t TEXT WEIGHT 2 INDEXEMPTY $.u AS u TEXT NOSTEM SORTABLE "
@@ -35,6 +39,12 @@ OPTIONS = (
     "WITHSCORES,VERBATIM,NOSTOPWORDS,SLOP 1,INORDER,LANGUAGE french,SCORER BM25STD.NORM,"
     "RETURN 5 d c $.n AS x,INKEYS 2 k1 k2,INFIELDS 1 u,FILTER n (0 3,GEOFILTER g 1 1 99 mi,"
     "DIALECT 2,DIALECT 3"
+).split(",")
+OPERANDS = "@n @t @c @g @__key @x 0 2.5 1e308 inf 'a,b' \"%s%\" $n $w NULL".split()
+OPERATORS = ["&&", "||", *map(bytes.decode, [*functions.ARITHMETIC, *functions.COMPARISONS])]
+REDUCERS = (
+    "COUNT 0,SUM 1 @x,AVG 1 @n,MAX 1 @x,STDDEV 1 @x,COUNT_DISTINCT 1 @x,TOLIST 1 @x,"
+    "QUANTILE 2 @x 0.5,RANDOM_SAMPLE 2 @t 2,FIRST_VALUE 4 @t BY @x DESC"
 ).split(",")
 NOISE = [bytes([code]) for code in b"()[]{}|@$*%~-\\\"':;=> ,.?0\0\xff"] + (
     b"nan inf -1 1e999 99999999999999999999 => AS TAG TEXT NUMERIC GEO NOINDEX UNF INT8 BFLOAT16 "
@@ -92,6 +102,38 @@ def random_search(rng: Random) -> list[bytes]:
     return mutate(rng, [query.encode(), *options, *parameters])
 
 
+def random_expression(rng: Random, depth: int) -> str:
+    if not depth:
+        return rng.choice(OPERANDS)
+    name, (_, fewest, most) = rng.choice([*functions.FUNCTIONS.items(), (b"case", (None, 3, 3))])
+    parts = [random_expression(rng, rng.randrange(depth)) for _ in range(4)]
+    call = f"{name.decode()}({','.join(parts[: rng.randint(fewest, min(most, 4))])})"
+    binary = f"{parts[0]} {rng.choice(OPERATORS)} {parts[1]}"
+    return rng.choice([call, call, binary, f"({binary})", rng.choice("!-") + parts[0]])
+
+
+def random_aggregation(rng: Random) -> list[bytes]:
+    stages = [
+        ["APPLY", random_expression(rng, 3), "AS", "x"],
+        ["FILTER", random_expression(rng, 2)],
+        f"GROUPBY 1 {rng.choice(OPERANDS[:6])} REDUCE {rng.choice(REDUCERS)} AS y".split(),
+        "SORTBY 3 @x DESC @n MAX 9".split(),
+        "LIMIT 1 20".split(),
+    ]
+    words = ["*", "APPLY", random_expression(rng, 2), "AS", "x"]
+    words += [word for stage in rng.sample(stages, rng.randrange(3)) for word in stage]
+    return mutate(rng, [word.encode() for word in [*words, *"PARAMS 4 n 3 w red".split()]])
+
+
+def aggregate(index: Index, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
+    try:
+        reply = aggregated(*index.aggregate(arguments, documents.__getitem__), Cursors(None, None))
+    except CommandError as error:
+        return encode(error, 2)
+    reply = finish(reply.steps) if isinstance(reply, SteppedReply) else reply
+    return encode(reply, 2) + encode(reply, 3)
+
+
 def answer(index: Index, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
     try:
         reply = index.search(arguments, documents.__getitem__)
@@ -124,6 +166,8 @@ def run(seed: int, searches: int = 400) -> int:
             assert reply == answer(used, arguments, documents)
             found += not reply.startswith((b"-", b"*1\r"))
             check_definition(mutate(rng, definition), definition, arguments, documents)
+            arguments = random_aggregation(rng)
+            assert aggregate(fresh, arguments, documents) == aggregate(used, arguments, documents)
         except Exception as error:
             error.add_note(f"python -m tests fuzz-search --seed {seed}: {arguments}")
             raise
@@ -146,7 +190,7 @@ def check_definition(
     if index.schema.is_json:
         index.put(b"k0", documents[b"k0"])
     answer(index, search, documents)
-    encode(index.info(1.0), 3)
+    encode(index.info(1.0, 0), 3)
 
 
 def main() -> None:

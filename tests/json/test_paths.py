@@ -33,6 +33,18 @@ def test_a_filter_accepts_unusual_names(client):
         assert client(f"JSON.GET doc $[?(@.{name}.{name}>1.25)].{name}.{name}") == b"[1.5]"
 
 
+def test_a_comparison_holds_for_any_selected_value(client):
+    store(client, [{"id": 1, "tags": ["x", "y"]}, {"id": 2, "tags": ["y"]}, {"id": 3, "tags": []}])
+    for test, ids in {
+        '@.tags[*]=="x"': [1],
+        '"y"==@.tags[*]': [1, 2],
+        '@.tags[*]=~"^x"': [1],
+        '"x" in @.tags': [1],
+        "@.id<>1": [2, 3],
+    }.items():
+        assert json.loads(client.call("JSON.GET", "doc", f"$[?({test})].id")) == ids, test
+
+
 def test_every_scalar_exists(client):
     store(client, [False, 0, "", None])
     for test in ("@", "count(@)==1", "value(@)==@"):

@@ -13,8 +13,8 @@ BUGS = [
         "search/indexer.py",
         [
             (
-                "if local.build or self.backlog_size():\n            work",
-                "if local.build:\n            work",
+                "while local.is_building or local.backlog_size():",
+                "while local.is_building:",
             )
         ],
     ),
@@ -29,9 +29,14 @@ BUGS = [
         ],
     ),
     _simulated(
+        "search: an aggregation does not wait for the index",
+        "search/commands.py",
+        [("    local = _current(keyspace, argv)\n", "    local = _find(keyspace, argv)[1]\n")],
+    ),
+    _simulated(
         "search: expired documents stay until the sweep",
         "search/indexer.py",
-        [("deadline_ms = database.next_expiry_ms(key, now_ms)", "deadline_ms = -1")],
+        [("set(key, database.next_expiry_ms(key, now_ms))", "set(key, -1)")],
     ),
     _simulated(
         "search: expired fields are indexed",
@@ -48,8 +53,8 @@ BUGS = [
         "search/indexer.py",
         [
             (
-                "else:\n                    local.index.remove",
-                "elif value is None:\n                    local.index.remove",
+                "if source is None:\n",
+                "if source is None and self._database.contains(key):\n            return 0\n        if source is None:\n",
             )
         ],
     ),
@@ -115,7 +120,7 @@ BUGS = [
         "search/index/fields/tag.py",
         [
             (
-                "for term in terms:\n            self.postings.remove",
+                "for term in paced(terms):\n            self.postings.remove",
                 "for term in terms[:1]:\n            self.postings.remove",
             )
         ],

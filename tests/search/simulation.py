@@ -13,8 +13,9 @@ from typing import Any
 from unittest.mock import patch
 
 from respkv.keyspace import key_walk
-from respkv.node.search import backpressure, drop, indexing, scheduler
-from respkv.search import definitions, indexer
+from respkv.node.search import backpressure, drop, scheduler
+from respkv.search import definitions, documents, indexer
+from respkv.search.index.fields import base
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.harness.long_threshold import lowered_threshold
@@ -44,9 +45,11 @@ SHOWN = (
 SHAPES = ((3, 1, 2), (3, 1, 2), (3, 1, 2), (5, 1, 2))
 # Each applies to half of the seeds, so that a dozen keys take the paths of a large database.
 SMALL_LIMITS = (
-    ("STEP_WORK", 1, (indexer, indexing)),
+    ("STEP_WORK", 1, (indexer,)),
     ("INLINE_WORK_MAX", 1_500, (indexer,)),
     ("INLINE_BUILD_KEYS", 2, (indexer,)),
+    ("PACED_ITEMS", 1, (base,)),
+    ("CACHED_BYTES_MAX", 0, (documents,)),
     ("INLINE_KEYS", 0, (scheduler,)),
     ("BACKLOG_MAX", 2, (backpressure,)),
     ("DROP_STEP_KEYS", 3, (definitions, drop, scheduler)),

@@ -9,7 +9,7 @@ from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.search.model.changes import KINDS, encoded, random_change, random_document
 from tests.search.model.documents import random_definition
-from tests.search.model.searches import Search
+from tests.search.model.searches import random_search
 
 SEARCHES = int(os.environ.get("RESPKV_EXAMPLES", "250"))
 ROUND_SEARCHES = 50
@@ -21,7 +21,7 @@ def change_and_search(client, rng):
     found = 0
     for _ in range(ROUND_SEARCHES):
         changes = [random_change(rng, KEYS, ttl_ms_max=20) for _ in range(3)]
-        search = Search(rng, rng.choice(KINDS), KEYS)
+        search = random_search(rng, rng.choice(KINDS), KEYS)
         commands = [*changes, ["MULTI"], search.argv, *search.scan, ["EXEC"]]
         reply, *scanned = client.pipeline(*map(encoded, commands))[-1]
         found += search.check(reply, scanned) > 0

@@ -54,7 +54,14 @@ def test_a_search_needs_all_prefixes(group):
 def test_the_other_commands_need_them_too(group):
     set_rules(group, "+@all ~doc:*")
     client = InlineClient(group.followers()[0], "ann pw")
-    for line in ("FT.INFO idx", "FT.DROPINDEX idx", "FT.CREATE all SCHEMA n TAG"):
+    for line in (
+        "FT.INFO idx",
+        "FT.DROPINDEX idx",
+        "FT.CREATE all SCHEMA n TAG",
+        "FT.AGGREGATE idx *",
+        "FT.CURSOR READ idx 1",
+        "FT.ALTER idx SCHEMA ADD m TAG",
+    ):
         assert ["NOPERM" in str(each) for each in replies_on_every_path(client, line)] == [True] * 6
     assert client("FT.CREATE own PREFIX 1 doc: SCHEMA n TAG") == b"OK"
 

@@ -48,6 +48,8 @@ the hat # NOSTOPWORDS #
 mail ##
 "shoes for the red" ## b
 "red run" ## b
+@title:'shoes red' ## ab
+@title:'shoes red' # DIALECT 2 # b
 @body:notes.mi* # DIALECT 2 # a
 @body:("notes.mira") ## a
 @body:"" ## d
@@ -208,6 +210,30 @@ def test_json_paths_may_select_several_values(shop: Client) -> None:
     reply = find("*=>[KNN 5 @v $v AS d]", "RETURN 3 d t $.n")
     assert reply == [1, b"j", [b"d", b"4", b"t", b"red", b"$.n", b"[1,9]"]]
     assert find("*", "RETURN 1 t DIALECT 3")[2] == [b"t", b'["red",null,"hat"]']
+
+
+def test_null_and_an_empty_array_are_not_missing(shop: Client) -> None:
+    shop.call(
+        "FT.CREATE docs ON JSON SCHEMA $.a AS a TAG INDEXMISSING $.b AS b NUMERIC INDEXMISSING".split()
+    )
+    for key, text in {
+        "absent": "{}",
+        "null": '{"a":null,"b":null}',
+        "empty": '{"a":[],"b":[]}',
+    }.items():
+        shop.call("JSON.SET", key, "$", text)
+    for field in "ab":
+        assert search(shop, f"ismissing(@{field})", "NOCONTENT", "docs") == [1, b"absent"]
+
+
+def test_clients_that_read_by_position_or_by_text_are_served(shop: Client) -> None:
+    assert str(shop.call("FT.DROPINDEX", "absent")) == "Unknown index name"
+    assert "no such index; 'absent' not found" in str(shop.call("FT.INFO", "absent"))
+    info = shop.call("FT.INFO", "shop")
+    assert (info[8:10], info[44], info[46]) == ([b"num_docs", 4], b"gc_stats", b"cursor_stats")
+    shop.pipeline("HELLO 3", "CLIENT SETINFO LIB-NAME GlidePy")
+    assert shop.call("FT.INFO", "shop")[8:10] == info[8:10]
+    assert search(shop, "hat", "NOCONTENT") == [1, b"d"]
 
 
 def test_a_document_that_cannot_be_indexed_is_counted_until_it_is_fixed(shop: Client) -> None:

@@ -11,7 +11,7 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.search.model.changes import KINDS, encoded, random_change, random_document
 from tests.search.model.documents import KEYS, random_definition
-from tests.search.model.searches import NO_INDEX, Search
+from tests.search.model.searches import NO_INDEX, Search, random_search
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads.clients import SimulatedClient
 from tests.simulation.workloads.keys import Call
@@ -111,7 +111,7 @@ class Scans:
 
     def _in_transaction(self, kind: str) -> Call:
         rng = self._rng
-        search = Search(rng, kind)
+        search = random_search(rng, kind)
         changes = [random_change(rng) for _ in range(rng.choice((0, 0, 0, 2)))]
         if rng.random() < 0.03:
             changes += _creation(rng, kind, replaces=True)
@@ -126,7 +126,7 @@ class Scans:
 
     def between_scans(self, kind: str, counter: str) -> list[Call]:
         """Send a search by itself. WATCH rules out writes around it, and equal scans expiry."""
-        search = Search(self._rng, kind)
+        search = random_search(self._rng, kind)
         replies: list[Any] = []
 
         def done(scanned: Any) -> None:

@@ -47,7 +47,8 @@ def fetch_for(tier: str) -> None:
     if tier == "reference":
         _fetch_newer_references()
     if tier == "ecosystem":
-        _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
+        for folder in ("tests/node_client", "tests/applications/search/node"):
+            _run("npm", "ci", "--prefix", str(ROOT / folder), "--no-audit", "--no-fund")
         install_search_libraries()
         installed(ROOT / "tests/retries/requirements-monitoring.txt")
 

@@ -135,7 +135,7 @@ class Translator:
             command = resolve(argv)
         except CommandError:
             command = None
-        if command is None or not (is_importable(command) or name in GEO_STORES):
+        if command is None or b"FT." in name or not (is_importable(command) or name in GEO_STORES):
             self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
             return []
         if name == b"SORT" and {b"BY", b"ALPHA"} <= set(map(bytes.upper, argv[2:])):

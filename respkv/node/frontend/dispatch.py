@@ -327,6 +327,8 @@ class Dispatcher(Session):
         """Run or queue one command that has passed all checks; `sent` is `argv` with any ticket."""
         node, name, transaction = self.node, command.name, self.transaction
         self._is_deferred = False
+        if command.flags & INDEXED and sent is argv:
+            command = node.search.for_client(self, command)
         if name == b"EXEC":
             if self.multi.runs_alone and not node.router.is_idle(self):
                 self._wait_until_answered(command, sent)

@@ -29,11 +29,14 @@ class Backpressure:
 
     def update(self, indexer: Indexer | None) -> None:
         """Begin or end, by the present backlog."""
-        node, backlog = self._node, indexer.backlog_size() if indexer else 0
+        node, indexes = self._node, indexer.built() if indexer else []
+        backlog = max([local.backlog_size() for local in indexes], default=0)
         now_ms = node.runtime.monotonic_ms()
         if not node.throttles_indexed:
-            if indexer and backlog > BACKLOG_MAX:
-                self._prefixes, self._began_ms = indexer.prefixes, now_ms
+            if backlog > BACKLOG_MAX:
+                behind = [local for local in indexes if local.backlog_size()]
+                self._prefixes = tuple({each for local in behind for each in local.schema.prefixes})
+                self._began_ms = now_ms
                 self._set(True)
         elif not self._is_ending and (not backlog or now_ms - self._began_ms > HOLD_MS_MAX):
             self._is_ending = True

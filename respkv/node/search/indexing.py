@@ -2,13 +2,15 @@
 
 import logging
 from collections.abc import Callable
+from functools import partial
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import IndexMemory
 from respkv.node.search.extra import import_index
 from respkv.replica.runtime import Runtime
-from respkv.search.indexer import STEP_WORK, FreeSome, Indexer, NewIndex
+from respkv.search.aggregation.cursors import Cursors
+from respkv.search.indexer import FreeSome, Indexer, NewIndex
 from respkv.steps import Prefetch, Steps
 
 logger = logging.getLogger("respkv")
@@ -42,7 +44,9 @@ class Indexing:
             new = self.index_class = self.index_class or import_index()
             if isinstance(new, bytes):
                 raise CommandError(new)
-            indexer = self.indexer = Indexer(keyspace, new, self._free)
+            indexer = self.indexer = Indexer(
+                keyspace, new, partial(Cursors, self._runtime, self._runtime.rng), self._free
+            )
         indexer.collect()
         return indexer
 
@@ -75,15 +79,13 @@ class Indexing:
     def _run(self) -> Steps[None]:
         yield 0
         while indexer := self.update():
-            work = indexer.drain(STEP_WORK)
-            builds = indexer.builds()
-            step = indexer.build_some(builds[0]) if builds else 0
+            step = indexer.advance()
             indexer.count_memory()
             self._stepped()
             if isinstance(step, Prefetch):
                 self._runtime.prefetch(step.probe, self._resume)
                 return
-            if not (work or builds):
+            if step is None:
                 break
             yield 0
         self._is_running = False

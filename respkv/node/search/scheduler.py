@@ -15,21 +15,25 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
+from respkv.node.search.array_replies import with_array_replies
 from respkv.node.search.backpressure import Backpressure
 from respkv.node.search.drop import SteppedDrop
 from respkv.node.search.indexing import Indexing
+from respkv.node.search.progress import BuildLog, describe_builds
 from respkv.search.definitions import (
     DROP_STEP_KEYS,
     IN_CLUSTER_MODE,
     deletes_documents,
     index_denial,
+    index_name,
 )
 from respkv.wire.reply import Reply
 
 INLINE_KEYS: Final = 16  # the backlog that is left to the command
 INLINE_EXPIRIES: Final = 2_000  # likewise, of documents that expire until it runs
 EXPIRY_MARGIN_MS: Final = 20
-WAIT_MS_MAX: Final = 10_000  # for a backlog; a search waits for a build without a limit
+WAIT_MS_MAX: Final = 10_000  # for a backlog
+BUILD_WAIT_MS_MAX: Final = 3_000
 # After backpressure, a new backlog must be noticed sooner than at the next tick.
 POLL_SECONDS: Final = 0.005
 POLLING_MS: Final = 1_000
@@ -43,6 +47,8 @@ class SearchScheduler:
         self._node = node
         self._backpressure = Backpressure(node)
         self._is_polling = False
+        self._build_log = BuildLog()
+        self._has_been_ready = False
         # By command and index: the clients, and since when the first has waited for the backlog.
         self._waiting: dict[tuple[Command, bytes], tuple[list[Session], int]] = {}
         self._released: Session | None = None  # whose next command is not held again
@@ -53,6 +59,28 @@ class SearchScheduler:
             self.indexing.start()
         if self._waiting or self._node.throttles_indexed:  # also if the last index has gone
             self._stepped()
+        node, indexer = self._node, self.indexing.indexer
+        self._build_log.tick(indexer, node.runtime.monotonic_ms())
+        for local in indexer.by_name.values() if indexer else ():
+            local.cursors.expire()
+        if not (self._has_been_ready or node.readiness.reason(node.loading)):
+            self._has_been_ready = True
+
+    def startup_progress(self) -> str:
+        node = self._node
+        if (
+            self._has_been_ready
+            or node.in_cluster_mode
+            or isinstance(self.indexing.index_class, bytes)
+        ):
+            return ""
+        if not node.replica.keyspace.indexes.by_name:
+            return ""
+        return describe_builds(self.indexing.indexer and self.indexing.update())
+
+    def for_client(self, client: Session, command: Command) -> Command:
+        is_glide = client.resp == 3 and client.library.lower().startswith(b"glide")
+        return with_array_replies(command) if is_glide and not command.flags & WRITE else command
 
     def indexer_of(self, keyspace: Keyspace) -> object:
         return self.indexing.indexer_of(keyspace)
@@ -61,9 +89,8 @@ class SearchScheduler:
         indexer = self.indexing.indexer and self.indexing.update()
         if indexer is None:
             return 0
-        return indexer.backlog_size() + sum(
-            [each.total - each.visited for each in indexer.builds()]
-        )
+        unlisted = sum([max(each.total - each.visited, 0) for each in indexer.walks()])
+        return unlisted + sum([local.pending_keys() for local in indexer.by_name.values()])
 
     def holds_write(self, client: Session, command: Command, argv: Argv) -> bool:
         return self._backpressure.holds(client, command, argv)
@@ -85,8 +112,10 @@ class SearchScheduler:
                 node.router.answer(client, CommandError(IN_CLUSTER_MODE))
             return client.transaction is None
         if command.flags & WRITE:
-            return self._drops_in_steps(client, command, argv, sent)
-        replica, name = node.replica, argv[1]
+            return command.name == b"FT.DROPINDEX" and self._drops_in_steps(
+                client, command, argv, sent
+            )
+        replica, name = node.replica, index_name(argv)
         if client.held or client.batch_serial > replica.proposals.done_serial:
             self._defer(client, command, sent)  # its own writes may add to the backlog
             client.call_when_answered(lambda: None)
@@ -111,7 +140,7 @@ class SearchScheduler:
         if client.barriers != 1 or client.held or client.is_waiting or client.closing:
             return False
         self._defer(client, command, argv)
-        self._node.call_soon(partial(self._wait, client, command, argv[1]))
+        self._node.call_soon(partial(self._wait, client, command, index_name(argv)))
         return True
 
     def denial(self, user: User, argv: Argv) -> Denial | None:
@@ -135,12 +164,14 @@ class SearchScheduler:
         if indexer is None:
             return self.indexing.index_class is not None
         local = indexer.by_name[name]
-        if local.build is not None:
+        if command.name == b"FT.CURSOR":
+            return True
+        if local.is_building:
             return command.name == b"FT.INFO" and local.is_in_long_build()
         soon_ms = self._node.replica.log_clock.now_ms() + EXPIRY_MARGIN_MS
         return (
-            indexer.backlog_size() <= INLINE_KEYS
-            and indexer.count_expiring(soon_ms) <= INLINE_EXPIRIES
+            local.is_nearly_current(INLINE_KEYS)
+            and local.deadlines.count_before(soon_ms) <= INLINE_EXPIRIES
         )
 
     def _stepped(self) -> None:
@@ -148,9 +179,11 @@ class SearchScheduler:
         node, now_ms = self._node, self._node.runtime.monotonic_ms()
         for call, (clients, since_ms) in list(self._waiting.items()):
             is_ready, indexer = self._is_ready(*call), self.indexing.indexer
-            if not is_ready and (indexer is None or indexer.by_name[call[1]].build):
+            local = indexer.by_name.get(call[1]) if indexer else None
+            wait_ms = BUILD_WAIT_MS_MAX if local and local.is_in_long_build() else WAIT_MS_MAX
+            if not is_ready and indexer is None:  # the libraries are being imported
                 self._waiting[call] = [each for each in clients if not each.closing], now_ms
-            elif is_ready or now_ms - since_ms > WAIT_MS_MAX:
+            elif is_ready or now_ms - since_ms > wait_ms:
                 for client in self._waiting.pop(call)[0]:
                     node.call_soon(partial(self._resume, client, not is_ready))
         self._backpressure.update(self.indexing.indexer)

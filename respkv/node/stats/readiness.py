@@ -1,5 +1,6 @@
 """Readiness: whether a node should receive clients, as INFO reports it to probes and tools."""
 
+from collections.abc import Callable
 from typing import Final
 
 from respkv.config.tokenizer import to_bytes
@@ -13,6 +14,7 @@ REPLAYING: Final = "replaying"
 NO_LEADER: Final = "no_leader"
 NO_QUORUM: Final = "no_quorum"
 CATCHING_UP: Final = "catching_up"
+INDEXING: Final = "indexing"
 
 LOADING_ERROR: Final = b"LOADING Redis is loading the dataset in memory"
 DETAIL_CHARACTERS_MAX: Final = 2_000  # it may quote the replies of other servers
@@ -21,7 +23,9 @@ DETAIL_CHARACTERS_MAX: Final = 2_000  # it may quote the replies of other server
 class Readiness:
     """A node's readiness state. On a node with peers, `HealthMonitor` updates the fields."""
 
-    def __init__(self, alarms: Alarms) -> None:
+    def __init__(self, alarms: Alarms, indexing: Callable[[], str]) -> None:
+        """`indexing` describes the search indexes that a starting node has yet to build."""
+        self._indexing = indexing
         self.is_replaying = False  # the last phase of loading: a member applies its own log
         self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if healthy
         self.loading_error = LOADING_ERROR  # for commands that need the data, until it is loaded
@@ -42,10 +46,12 @@ class Readiness:
         """Return why the node is not ready, or "" if it is ready."""
         if is_loading:
             return self._waiting or (REPLAYING if self.is_replaying else LOADING)
-        return min(self._alarms.blocking, default=self.replication)
+        reason = min(self._alarms.blocking, default=self.replication)
+        return reason or (INDEXING if self._indexing() else "")
 
     def info_fields(self, is_loading: bool) -> dict[str, object]:
         """Return the readiness fields of INFO."""
         reason = self.reason(is_loading)
-        detail = {"not_ready_detail": self._detail} if self._detail else {}
+        text = self._indexing() if reason == INDEXING else self._detail
+        detail = {"not_ready_detail": text} if text else {}
         return {"ready": 0, "not_ready": reason, **detail} if reason else {"ready": 1}

@@ -140,7 +140,8 @@ class Executor:
                 replica.keyspace.begin_entry(
                     entry.term, entry.index, entry.time_ms, entry.semantics
                 )
-                speculation.task.resume()
+                while not speculation.task.resume():  # a read in it may try to pause
+                    pass
             else:
                 apply_entry(replica.keyspace, entry, None, None)
         speculation.withhold()

@@ -1,14 +1,16 @@
 """The documents of an index: their keys and IDs, their fields, and those that failed."""
 
+from collections.abc import Callable
 from typing import Any, Final
 
 import numpy as np
 from pyroaring import BitMap
 
 from respkv.errors import CommandError
-from respkv.json.budget import Budget
+from respkv.json.budget import PausingBudget
 from respkv.keyspace.types.document import parse_json
 from respkv.search.arguments import quoted
+from respkv.search.documents import Source
 from respkv.search.index.fields.base import FieldIndex, NotIndexable
 from respkv.search.index.fields.geo import GeoIndex
 from respkv.search.index.fields.numeric import NumericIndex
@@ -18,8 +20,6 @@ from respkv.search.index.fields.vector import VectorIndex
 from respkv.search.index.structures.columns import BYTES_OVERHEAD, Column, Memory, ObjectColumn
 from respkv.search.index.structures.dictionary import Dictionary
 from respkv.search.schema import Schema
-
-Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
 
 _FIELD_TYPES: Final[dict[str, type[FieldIndex[Any]]]] = {
     "TAG": TagIndex,
@@ -34,10 +34,8 @@ def content_of(source: Source) -> Any:
     return parse_json(source) if isinstance(source, bytes) else source
 
 
-def size_of(source: Source) -> int:
-    if isinstance(source, bytes):
-        return len(source)
-    return sum(map(len, source.values()), 200 * len(source))  # a field costs as much to send
+def loaded(source: Source | Callable[[], Source]) -> Source:
+    return source() if callable(source) else source
 
 
 class Failures:
@@ -95,7 +93,7 @@ class Documents:
         if document and self._digests.values.item(document) == digest:
             return
         try:
-            parsed = self._parse(content_of(source))
+            parsed = self._parse(source)
         except NotIndexable as error:
             self.remove(key)
             self.failures.add(key, str(error).encode())
@@ -109,17 +107,22 @@ class Documents:
             self.marks.set(document, False)
             self._memory.used += self._column_bytes
         self._digests.set(document, digest)
-        for index, is_missing, values in parsed:
+        for index, values, has_no_value, is_absent in parsed:
             index.add(document, values)
-            if is_missing:
+            if has_no_value:
                 index.missing.add(document)
+            if is_absent:
+                index.absent.add(document)
 
-    def _parse(self, content: Any) -> list[tuple[FieldIndex[Any], bool, Any]]:
-        parsed, budget = [], Budget()
+    def _parse(self, source: Source) -> list[tuple[FieldIndex[Any], Any, bool, bool]]:
+        parsed, content, budget = [], content_of(source), PausingBudget()
         for name, index in self.fields.items():
             try:
-                values = index.values(content, budget)
-                parsed.append((index, not values, index.parse(values)))
+                if isinstance(source, bytes):
+                    budget.allow(len(source))
+                found = index.selected(content, budget)
+                values = index.flattened(found)
+                parsed.append((index, index.parse(values), not values, not found))
             except (NotIndexable, OverflowError, CommandError) as error:
                 reason = (
                     error.text.decode(errors="replace")
@@ -142,3 +145,4 @@ class Documents:
         for index in self.fields.values():
             index.remove(document)
             index.missing.discard(document)
+            index.absent.discard(document)

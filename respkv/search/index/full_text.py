@@ -1,7 +1,7 @@
-"""Conditions on words: their BM25 scores, and their proximity in phrases and under SLOP."""
+"""Conditions on words: their scores, and their proximity in phrases and under SLOP."""
 
 from collections.abc import Iterator
-from math import log
+from math import log, log2
 from typing import Final
 
 import numpy as np
@@ -40,6 +40,12 @@ class HasWord(Union):
         mean_length = sum(index.total_length for index in self._all_fields) / total
         is_one_term = sum(map(len, self.terms.values())) == 1
         matching = self.size if is_one_term else len(self.matches())
+        if self.context.scorer.startswith("TFIDF"):
+            if self.context.scorer == "TFIDF":
+                lengths = np.max(
+                    [at.top_frequencies.values.take(ids) for at in self._all_fields], 0
+                )
+            return self._weight * log2(1 + total / max(matching, 1)) * (frequencies / lengths)
         rarity = log(1 + (total - matching + 0.5) / (matching + 0.5))
         saturation = frequencies + _K1 * (1 - _B + _B / mean_length * lengths)
         return self._weight * rarity * (_K1 + 1) * (frequencies / saturation)

@@ -1,10 +1,13 @@
 """One search index, as the server uses it. It knows no keyspace, node or clock."""
 
-from collections.abc import Callable
 from typing import Final
 
+from respkv.search.aggregation.request import Aggregation
+from respkv.search.aggregation.rows import Rows
+from respkv.search.documents import Load, Source
+from respkv.search.index.aggregate import Aggregate
 from respkv.search.index.documents import Documents
-from respkv.search.index.documents import Source as Source
+from respkv.search.index.fields.text import TextIndex
 from respkv.search.index.info import describe
 from respkv.search.index.search import Search
 from respkv.search.index.structures.columns import Memory
@@ -28,17 +31,38 @@ class Index:
         """Add or replace a document. One that cannot be indexed is left out, and counted."""
         self._documents.put(key, source)
 
+    def put_all(self, documents: list[tuple[bytes, Source]]) -> None:
+        for key, source in documents:
+            self._documents.put(key, source)
+
     def remove(self, key: bytes) -> None:
         """Remove a document, if it is present."""
         self._documents.remove(key)
 
-    def search(self, arguments: list[bytes], load: Callable[[bytes], Source]) -> Reply:
+    def search(self, arguments: list[bytes], load: Load) -> Reply:
         """Answer FT.SEARCH. The reply keeps what `load` returns, which must not change later."""
         request = Request(arguments, self.schema, self._stopwords)
         return Search(self._documents, request, load).reply()
 
-    def info(self, fraction_indexed: float) -> Reply:
-        return describe(self.name, self._documents, self.memory_bytes(), fraction_indexed)
+    def aggregate(self, arguments: list[bytes], load: Load) -> tuple[Aggregation, Rows]:
+        """Parse FT.AGGREGATE, and return the rows that enter its pipeline."""
+        request = Aggregation(arguments, self.schema, self._stopwords)
+        return request, Aggregate(self._documents, request, load).rows()
+
+    def begin_build(self) -> None:
+        """Index in batches. Until `end_build`, each key is put at most once, and none is searched."""
+        for index in self._texts():
+            index.begin_batches()
+
+    def end_build(self) -> None:
+        for index in self._texts():
+            index.end_batches()
+
+    def _texts(self) -> list[TextIndex]:
+        return [each for each in self._documents.fields.values() if isinstance(each, TextIndex)]
+
+    def info(self, fraction_indexed: float, cursors: int) -> Reply:
+        return describe(self.name, self._documents, self.memory_bytes(), fraction_indexed, cursors)
 
     def memory_bytes(self) -> int:
         """Estimate the memory in use, without space that removed documents left for reuse."""
@@ -51,5 +75,7 @@ class Index:
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
         if hasattr(self, "_documents"):
+            for index in self._texts():
+                index.end_batches(keeps=False)  # a batch refers to its field
             del self._documents
         return self._memory.free_some()

@@ -2,24 +2,44 @@
 
 from functools import partial
 from itertools import chain
+from typing import Final
 
+from respkv.search.aggregation.cursors import CURSORS_MAX
 from respkv.search.index.documents import Documents
 from respkv.search.index.results import format_number
 from respkv.search.schema import Field, Schema
 from respkv.wire.reply import DoubleText, PerProtocol, Reply
 
+# Statistics of Redis' own data structures. They only keep the later parts in their places.
+_FOREIGN: Final = (
+    "num_records inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks "
+    "offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb "
+    "records_per_doc_avg bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg"
+).split()
 
-def describe(name: bytes, documents: Documents, size: int, fraction_indexed: float) -> Reply:
-    failures = documents.failures
+
+def describe(
+    name: bytes, documents: Documents, size: int, fraction_indexed: float, cursors: int
+) -> Reply:
+    failures, stopwords = documents.failures, documents.schema.stopwords
     key, reason = failures.example() if failures else (b"N/A", b"N/A")
     state = {
         "num_docs": len(documents.ids),
         "max_doc_id": documents.keys.ids.end - 1,
         "num_terms": sum(len(index.terms.ids) for index in documents.text_fields),
-        "total_index_memory_sz_mb": _double(size / 2**20),
+        **dict.fromkeys(_FOREIGN, 0),
         "hash_indexing_failures": len(failures),
         "indexing": int(fraction_indexed < 1),
         "percent_indexed": _double(fraction_indexed),
+        "gc_stats": {"bytes_collected": 0},
+        "cursor_stats": {
+            "global_idle": cursors,
+            "global_total": cursors,
+            "index_capacity": CURSORS_MAX,
+            "index_total": cursors,
+        },
+        **({} if stopwords is None else {"stopwords_list": stopwords}),
+        "total_index_memory_sz_mb": _double(size / 2**20),
         "Index Errors": {
             "indexing failures": len(failures),
             "last indexing error": reason,
@@ -45,7 +65,6 @@ def _shape(name: bytes, schema: Schema, state: dict[str, Reply], protocol: int) 
         },
         "attributes": [_attribute(field, protocol) for field in schema.fields.values()],
         **state,
-        **({} if schema.stopwords is None else {"stopwords_list": schema.stopwords}),
     }
 
 

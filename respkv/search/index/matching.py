@@ -24,7 +24,8 @@ _size: Final = attrgetter("size")
 class Context:
     """What the conditions of one query share. `marks` is all zeros between uses."""
 
-    def __init__(self, documents: BitMap, marks: Array) -> None:
+    def __init__(self, documents: BitMap, marks: Array, scorer: str) -> None:
+        self.scorer = scorer
         self.documents = documents
         self._marks = marks
         self.work_left: float = WORK_MAX

@@ -23,7 +23,7 @@ from respkv.search.index.matching import (
 )
 from respkv.search.index.patterns import expand
 from respkv.search.query import tree
-from respkv.search.query.request import Request
+from respkv.search.query.request import Query
 
 _FIELD_CONDITIONS: Final = {tree.Tags: HasTag, tree.Range: InRange, tree.Circle: InCircle}
 _WEIGHT_MAX: Final = 1e100
@@ -39,7 +39,7 @@ class _Inherited(NamedTuple):
 class Plan:
     """`root` selects the matches, before KNN. `distances` are those that results have, by name."""
 
-    def __init__(self, context: Context, documents: Documents, request: Request) -> None:
+    def __init__(self, context: Context, documents: Documents, request: Query) -> None:
         self._context, self._documents, self._request = context, documents, request
         self._fields: dict[bytes, Any] = documents.fields  # the parser has checked their types
         self.distances: dict[bytes, Distances] = {}
@@ -78,7 +78,7 @@ class Plan:
             case tree.Similar():
                 return InRadius(context, self._distances_from(node), node.radius)
             case tree.Missing():
-                return Among(context, self._fields[node.field].missing)
+                return Among(context, self._fields[node.field].absent)
             case tree.Keys():
                 found = filter(None, map(self._documents.keys.find, node.keys))
                 return Among(context, BitMap(found))

@@ -1,5 +1,6 @@
 """The reply to FT.SEARCH. It holds its own sources, so later writes do not change it."""
 
+from collections.abc import Callable
 from functools import partial
 from math import inf
 from typing import Any, Final
@@ -8,7 +9,9 @@ from respkv.errors import CommandError
 from respkv.json.budget import Budget
 from respkv.json.paths import Path, compile_paths
 from respkv.keyspace.types.document import parse_json, print_json
-from respkv.search.index.documents import Source
+from respkv.search.arguments import invalid
+from respkv.search.documents import Source, size_of
+from respkv.search.index.documents import loaded
 from respkv.search.query.request import Request
 from respkv.search.schema import Schema
 from respkv.steps import Steps
@@ -18,6 +21,19 @@ Fields = dict[bytes, bytes]
 
 _STEPPED_RESULTS: Final = 1000  # a larger page is formatted incrementally
 _STEPPED_BYTES: Final = 2 << 20
+REPLY_BYTES_MAX: Final = 512 << 20
+
+
+def is_long(results: int, sources: list[Source | Callable[[], Source]]) -> bool:
+    """Return whether a reply must be computed in steps."""
+    if results > _STEPPED_RESULTS or any(map(callable, sources)):
+        return True
+    return sum([size_of(loaded(each)) for each in sources]) > _STEPPED_BYTES
+
+
+def check_size(size: int) -> None:
+    if size > REPLY_BYTES_MAX:
+        raise invalid("a reply may have at most 512 MiB; ask for fewer results or fields")
 
 
 def format_number(number: float) -> bytes:
@@ -39,8 +55,8 @@ class Results:
         self._schema, self._request, self._total, self._keys = schema, request, total, keys
         self.scores: list[float] | None = None
         self.distances = distances
-        self.sources: list[Source] = []
-        self.source_bytes = 0
+        self.sources: list[Source | Callable[[], Source]] = []
+        self._size = 0  # of the fields so far
         self._selected: Fields = {}  # identifiers or distances, by their name in the reply
         self._paths: dict[bytes, Path] = {}  # by identifier
         if request.has_content and (request.returned or request.sort_by or distances):
@@ -65,26 +81,22 @@ class Results:
         returned = self._request.returned
         return returned is None or any(name not in self.distances for name in returned.values())
 
-    def parses_sources(self) -> bool:
-        return bool(self._paths)
-
     def reply(self) -> Reply:
-        if len(self._keys) > _STEPPED_RESULTS or self.source_bytes > _STEPPED_BYTES:
+        if is_long(len(self._keys) * (1 + len(self._selected) // 8), self.sources):
             return SteppedReply(self._in_steps(), [self.sources])
         if not self._request.has_content:
             return self._finish(None)
         if not self._selected:
-            return self._finish(list(map(self._whole, self.sources)))
-        budget = Budget()
-        return self._finish([self._fields(at, budget) for at in range(len(self._keys))])
+            return self._finish([self._whole(loaded(each)) for each in self.sources])
+        return self._finish([self._fields(at) for at in range(len(self._keys))])
 
     def _in_steps(self) -> Steps[Reply]:
         if not self._request.has_content:
             return self._finish(None)
-        contents, budget = [], Budget()
+        contents = []
         for at in range(len(self._keys)):
             try:
-                contents.append(self._fields(at, budget))
+                contents.append(self._fields(at))
             except CommandError as error:
                 return CommandError(error.text)
             yield 0
@@ -98,9 +110,15 @@ class Results:
             return source
         return {b"$": source if self._request.dialect < 3 else b"[%b]" % source}
 
-    def _fields(self, at: int, budget: Budget) -> Fields:
-        source = self.sources[at] if self.sources else {}
+    def _fields(self, at: int) -> Fields:
+        fields = self._selection(loaded(self.sources[at]) if self.sources else {}, at)
+        self._size += size_of(fields)
+        check_size(self._size)
+        return fields
+
+    def _selection(self, source: Source, at: int) -> Fields:
         fields: Fields = {}
+        budget = Budget()
         content = None
         for label, identifier in self._selected.items():
             if identifier in self.distances:
@@ -117,7 +135,7 @@ class Results:
                 if values and self._request.dialect >= 3:
                     fields[label] = print_json(values)
                 elif values and values[0] is not None:
-                    fields[label] = _format_value(values[0])
+                    fields[label] = format_value(values[0])
             # RETURN may name a large value many times.
             if work := (len(label) + len(fields.get(label, b"")) >> 9) + (len(identifier) >> 5):
                 budget.charge(work)
@@ -126,7 +144,7 @@ class Results:
         return fields
 
 
-def _format_value(value: Any) -> bytes:
+def format_value(value: Any) -> bytes:
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, bool):

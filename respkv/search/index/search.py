@@ -8,13 +8,14 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.search.arguments import invalid, quoted
-from respkv.search.index.documents import Documents, Source, content_of, size_of
+from respkv.search.documents import Load, Source, size_of
+from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.matching import Among, Context
 from respkv.search.index.ordering import Criterion, by_values, descending, select_page
 from respkv.search.index.planner import Plan
 from respkv.search.index.results import Results
 from respkv.search.index.structures.columns import Array
-from respkv.search.query.request import Request
+from respkv.search.query.request import Query, Request
 from respkv.wire.reply import Reply
 
 PAGE_MAX: Final = 100_000
@@ -22,22 +23,70 @@ _LOAD_WORK: Final = 6000
 _PAGE_ADVICE: Final = "ask for a smaller page with LIMIT"
 
 
-class Search:
-    def __init__(
-        self, documents: Documents, request: Request, load: Callable[[bytes], Source]
-    ) -> None:
-        self._documents, self._request, self._load = documents, request, load
-        self._context = Context(documents.ids, documents.marks.values)
-        self._plan = Plan(self._context, documents, request)
+class Matches:
+    """The documents that a query selects, with their scores and distances."""
+
+    def __init__(self, documents: Documents, query: Query, load: Load) -> None:
+        self._documents, self._query, self._load = documents, query, load
+        self._context = Context(documents.ids, documents.marks.values, query.scorer)
+        self._plan = Plan(self._context, documents, query)
         self._matches = self._plan.root.matches()
         self._by_distance: Criterion | None = None
-        if self._plan.nearest and request.nearest:
-            ids = self._plan.nearest.candidates(self._matches, request.nearest.count)
+        if self._plan.nearest and query.nearest:
+            ids = self._plan.nearest.candidates(self._matches, query.nearest.count)
             self._by_distance = by_values(self._context, ids, self._plan.nearest.of(ids))
-            nearest = self._select(ids, [self._by_distance], 0, request.nearest.count)
+            nearest = self._select(ids, [self._by_distance], 0, query.nearest.count)
             self._matches = np.array(nearest, np.uint32)
         if self._plan.root.is_scored:
             self._matches = np.sort(self._matches)
+
+    def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
+        return select_page(self._context, self._documents.keys, ids, criteria, start, stop)
+
+    def _distance(self, name: bytes) -> Criterion:
+        distances = self._plan.distances[name]
+        if self._by_distance and distances is self._plan.nearest:
+            return self._by_distance
+        return distances.of
+
+    @cached_property
+    def _by_score(self) -> Criterion:
+        scores = self._plan.root.scores(self._matches) * self._documents.schema.score
+        return by_values(self._context, self._matches, scores)
+
+    def _is_ranked(self) -> bool:
+        return self._plan.root.is_scored and self._query.scorer != "DOCSCORE"
+
+    def _final_scores(self, ids: Array) -> Array:
+        if not len(ids) or not self._is_ranked():
+            return np.full(
+                len(ids), self._documents.schema.score * (self._query.scorer == "DOCSCORE")
+            )
+        scores = self._by_score(ids)
+        if self._query.scorer == "BM25STD.NORM":
+            scores = scores / (self._by_score(self._matches).max() or 1)
+        elif self._query.scorer == "BM25STD.TANH":
+            scores = np.tanh(scores / 4)
+        return scores
+
+    def _sources(self, keys: list[bytes], advice: str) -> list[Source | Callable[[], Source]]:
+        """Take the documents as they are now. Only those that must be copied cost by their size."""
+        self._context.charge(_LOAD_WORK * len(keys), advice)
+        sources, size = [], 0
+        for source in map(self._load, keys):
+            sources.append(source)
+            if (
+                isinstance(source, dict)
+                and (size := size + 200 * len(source)) > self._context.work_left
+            ):
+                self._context.charge(size, advice)
+        return sources
+
+
+class Search(Matches):
+    def __init__(self, documents: Documents, request: Request, load: Load) -> None:
+        super().__init__(documents, request, load)
+        self._request = request
 
     def reply(self) -> Reply:
         request, total = self._request, len(self._matches)
@@ -51,13 +100,10 @@ class Search:
             distances[name] = self._distance(name)(np.array(page, np.uint32)).tolist()
         results = Results(self._documents.schema, request, total, keys, distances)
         if request.has_scores:
-            results.scores = self._final_scores(page)
+            results.scores = self._final_scores(np.array(page, np.uint32)).tolist()
         if request.has_content and results.needs_sources():
-            self._load_sources(keys, results)
+            results.sources = self._sources(keys, _PAGE_ADVICE)
         return results.reply()
-
-    def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
-        return select_page(self._context, self._documents.keys, ids, criteria, start, stop)
 
     def _page(self, start: int, stop: int) -> list[int]:
         ids, name = self._matches, self._request.sort_by
@@ -67,7 +113,7 @@ class Search:
             return self._page_by_field(name, start, stop)
         if self._by_distance:
             return self._select(ids, [self._by_distance], start, stop)
-        is_ranked = self._plan.root.is_scored and start < min(stop, len(ids))
+        is_ranked = self._is_ranked() and start < min(stop, len(ids))
         return self._select(ids, [descending(self._by_score)] if is_ranked else [], start, stop)
 
     def _page_by_field(self, name: bytes, start: int, stop: int) -> list[int]:
@@ -97,41 +143,7 @@ class Search:
     def _directed(self, criteria: list[Criterion]) -> list[Criterion]:
         return list(map(descending, criteria)) if self._request.is_descending else criteria
 
-    def _distance(self, name: bytes) -> Criterion:
-        distances = self._plan.distances[name]
-        if self._by_distance and distances is self._plan.nearest:
-            return self._by_distance
-        return distances.of
-
-    @cached_property
-    def _by_score(self) -> Criterion:
-        scores = self._plan.root.scores(self._matches) * self._documents.schema.score
-        return by_values(self._context, self._matches, scores)
-
-    def _final_scores(self, page: list[int]) -> list[float]:
-        if not page or not self._plan.root.is_scored:
-            return [0.0] * len(page)
-        scores = self._by_score(np.array(page, np.uint32))
-        if self._request.scorer == "BM25STD.NORM":
-            scores = scores / (self._by_score(self._matches).max() or 1)
-        elif self._request.scorer == "BM25STD.TANH":
-            scores = np.tanh(scores / 4)
-        return list(scores.tolist())
-
     def _load_content(self, document: int) -> Any:
-        source = self._load(self._documents.keys.strings.get(document))
+        source = loaded(self._load(self._documents.keys.strings.get(document)))
         self._context.charge(5 * size_of(source), "define the field of SORTBY as SORTABLE")
         return content_of(source)
-
-    def _load_sources(self, keys: list[bytes], results: Results) -> None:
-        context, request = self._context, self._request
-        field_work, byte_work = (1500, 4) if results.parses_sources() else (300, 1)
-        fields = len(request.returned or ())
-        context.charge((_LOAD_WORK + field_work * fields) * len(keys), _PAGE_ADVICE)
-        size, size_max = 0, context.work_left / byte_work
-        for source in map(self._load, keys):
-            results.sources.append(source)
-            size += size_of(source)
-            if size > size_max:
-                context.charge(size * byte_work, _PAGE_ADVICE)
-        results.source_bytes = size

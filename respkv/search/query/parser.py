@@ -34,6 +34,8 @@ _QUOTED: Final = rb""""(?:[^"\\]++|\\[\s\S])*"|'(?:[^'\\]++|\\[\s\S])*'"""
 _GLOB: Final = rb"\*?%b(?:\*%b)*\*?" % (WORD, WORD)
 _PUNCTUATION: Final = rb"!#&+,./;<>?^`"  # separates words, and has no other meaning
 _IGNORED: Final = re.compile(rb"[\x00-\x20\x7f%b]*" % _PUNCTUATION)
+# Single quotes mark a phrase only from dialect 2 on. Two of them are always the empty string.
+_IGNORED_IN_DIALECT_1: Final = re.compile(rb"(?:[\x00-\x20\x7f%b]|'(?!'))*" % _PUNCTUATION)
 _IGNORED_BYTES: Final = frozenset(
     bytes([code]) for code in range(128) if _IGNORED.fullmatch(bytes([code]))
 )
@@ -95,8 +97,8 @@ class Parser:
     def _peek(self) -> bytes:
         """Skip to the next significant byte and return it, or b"" at the end."""
         ahead = self._text[self._offset : self._offset + 1]
-        if ahead in _IGNORED_BYTES:
-            self._accept(_IGNORED)
+        if ahead in _IGNORED_BYTES or ahead == b"'":
+            self._accept(_IGNORED_IN_DIALECT_1 if self._dialect == 1 else _IGNORED)
             return self._text[self._offset : self._offset + 1]
         return ahead
 

@@ -11,23 +11,25 @@ from respkv.search.schema import FIELDS_MAX, Schema, parse_language
 ARGUMENTS_MAX: Final = 32_768
 RETURN_MAX: Final = 1024
 RETURN_BYTES_MAX: Final = 1 << 17
-_SCORERS: Final = ("BM25STD", "BM25STD.NORM", "BM25STD.TANH", "BM25")
+_SCORERS: Final = (
+    "BM25STD",
+    "BM25STD.NORM",
+    "BM25STD.TANH",
+    "BM25",
+    "TFIDF",
+    "TFIDF.DOCNORM",
+    "DOCSCORE",
+)
 _UNSUPPORTED: Final = frozenset(
-    "HIGHLIGHT SUMMARIZE EXPANDER EXPLAINSCORE PAYLOAD WITHPAYLOADS WITHSORTKEYS FORMAT".split()
+    "HIGHLIGHT SUMMARIZE EXPANDER EXPLAINSCORE PAYLOAD WITHPAYLOADS WITHSORTKEYS FORMAT WITHSCHEMA".split()
 )
 
 
-class Request:
-    """A parsed FT.SEARCH. The class attributes are the defaults."""
+class Query:
+    """What FT.SEARCH and FT.AGGREGATE have in common. The class attributes are the defaults."""
 
-    offset = 0
-    count = 10
+    command: str
     dialect = 1
-    has_content = True
-    has_scores = False
-    returned: dict[bytes, bytes] | None = None  # fields or paths, by their name in the reply
-    sort_by: bytes | None = None
-    is_descending = False
     is_verbatim = False
     scorer = "BM25STD"
     slop = -1
@@ -36,45 +38,30 @@ class Request:
 
     def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
         if len(items) > ARGUMENTS_MAX:
-            raise invalid(f"FT.SEARCH may have at most {ARGUMENTS_MAX} arguments")
+            raise invalid(f"{self.command} may have at most {ARGUMENTS_MAX} arguments")
         self.language = schema.language
+        self.parameters: dict[bytes, bytes] = {}
         self._stopwords = stopwords
-        self._parameters: dict[bytes, bytes] = {}
         self._filters: list[tree.Node] = []
         arguments = Arguments(items)
-        text = arguments.take("FT.SEARCH")
+        text = arguments.take(self.command)
         while arguments.remaining:
-            self._parse_option(arguments.keyword("FT.SEARCH"), arguments, schema)
-        parser = Parser(text, schema, self._parameters, self.dialect, self._stopwords)
+            self._parse_option(arguments.keyword(self.command), arguments, schema)
+        parser = Parser(text, schema, self.parameters, self.dialect, self._stopwords)
         root = parser.parse(self._text_fields)
         self.root = tree.And([root, *self._filters]) if self._filters else root
         self.nearest = parser.nearest
 
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:
-            case "LIMIT":
-                self.offset = parse_count(arguments.take(option), option)
-                self.count = parse_count(arguments.take(option), option)
             case "DIALECT":
                 self.dialect = parse_count(arguments.take(option), option, 1, 3)
             case "PARAMS":
                 items = arguments.counted(option, ARGUMENTS_MAX)
-                before = len(self._parameters)
-                self._parameters.update(zip(items[::2], items[1::2], strict=False))
-                if 2 * (len(self._parameters) - before) != len(items):
+                before = len(self.parameters)
+                self.parameters.update(zip(items[::2], items[1::2], strict=False))
+                if 2 * (len(self.parameters) - before) != len(items):
                     raise invalid("PARAMS needs distinct names, each followed by its value")
-            case "RETURN":
-                self._parse_return(Arguments(arguments.counted(option, 3 * RETURN_MAX)))
-            case "SORTBY":
-                if self.sort_by is not None:
-                    raise unsupported("a second SORTBY")
-                name = arguments.take(option)
-                self.sort_by = name if name in schema.fields else name.removeprefix(b"@")
-                self.is_descending = not arguments.accept(b"ASC") and arguments.accept(b"DESC")
-            case "NOCONTENT":
-                self.has_content = False
-            case "WITHSCORES":
-                self.has_scores = True
             case "VERBATIM":
                 self.is_verbatim = True
             case "NOSTOPWORDS":
@@ -95,6 +82,47 @@ class Request:
                 self._text_fields = fields or None
             case "INKEYS":
                 self._filters.append(tree.Keys(arguments.counted(option, ARGUMENTS_MAX)))
+            case "TIMEOUT":  # a result is never partial, and its work has a fixed limit
+                parse_count(arguments.take(option), option)
+            case "WITHCOUNT" | "WITHOUTCOUNT":  # the total is always exact
+                pass
+            case _ if option in _UNSUPPORTED:
+                raise unsupported(f"the option {option} of {self.command}")
+            case _:
+                raise invalid(
+                    f"Unknown argument {quoted(option)} of {self.command}; see docs/search.md"
+                )
+
+
+class Request(Query):
+    """A parsed FT.SEARCH."""
+
+    command = "FT.SEARCH"
+    offset = 0
+    count = 10
+    has_content = True
+    has_scores = False
+    returned: dict[bytes, bytes] | None = None  # fields or paths, by their name in the reply
+    sort_by: bytes | None = None
+    is_descending = False
+
+    def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
+        match option:
+            case "LIMIT":
+                self.offset = parse_count(arguments.take(option), option)
+                self.count = parse_count(arguments.take(option), option)
+            case "RETURN":
+                self._parse_return(Arguments(arguments.counted(option, 3 * RETURN_MAX)))
+            case "SORTBY":
+                if self.sort_by is not None:
+                    raise unsupported("a second SORTBY")
+                name = arguments.take(option)
+                self.sort_by = name if name in schema.fields else name.removeprefix(b"@")
+                self.is_descending = not arguments.accept(b"ASC") and arguments.accept(b"DESC")
+            case "NOCONTENT":
+                self.has_content = False
+            case "WITHSCORES":
+                self.has_scores = True
             case "FILTER":
                 name = find_field(schema, arguments.take(option), "NUMERIC").name
                 low, high = _bound(arguments.take(option)), _bound(arguments.take(option))
@@ -102,14 +130,8 @@ class Request:
             case "GEOFILTER":
                 name = find_field(schema, arguments.take(option), "GEO").name
                 self._filters.append(make_circle(name, [arguments.take(option) for _ in range(4)]))
-            case "TIMEOUT":  # a result is never partial, and its work has a fixed limit
-                parse_count(arguments.take(option), option)
-            case "WITHCOUNT" | "WITHOUTCOUNT":  # the total is always exact
-                pass
-            case _ if option in _UNSUPPORTED:
-                raise unsupported(f"the option {option} of FT.SEARCH")
             case _:
-                raise invalid(f"Unknown argument {quoted(option)} of FT.SEARCH; see docs/search.md")
+                super()._parse_option(option, arguments, schema)
 
     def _parse_return(self, arguments: Arguments) -> None:
         returned = self.returned = self.returned or {}

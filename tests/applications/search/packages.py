@@ -15,7 +15,12 @@ COMMON = Path(__file__).with_name("requirements.txt")
 OVERRIDES = {  # by program
     "use_langgraph": COMMON.with_name("requirements-langgraph.txt"),
     "use_llama_index": COMMON.with_name("requirements-llama-index.txt"),
+    **dict.fromkeys(
+        ("use_mem0", "use_haystack", "use_agent_framework"),
+        COMMON.with_name("requirements-agents.txt"),
+    ),
 }
+NO_TELEMETRY = {"MEM0_TELEMETRY": "False", "HAYSTACK_TELEMETRY_ENABLED": "False"}
 
 
 def install_search_libraries() -> None:
@@ -45,7 +50,7 @@ def _environment(*requirements: Path) -> dict[str, str]:
     ignored = ("LANGCHAIN_", "LANGSMITH_", "REDIS_")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
     path = os.pathsep.join(str(installed(each)) for each in requirements)
-    return inherited | {"PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"}
+    return inherited | NO_TELEMETRY | {"PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"}
 
 
 def run_program(name: str, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:

@@ -1,12 +1,22 @@
-"""RedisVL's indexes, queries, semantic cache and message history."""
+"""RedisVL's indexes, queries, aggregations, semantic cache, message history and router."""
 
 import asyncio
 import sys
 
 from redisvl.extensions.cache.llm import SemanticCache
 from redisvl.extensions.message_history import SemanticMessageHistory
+from redisvl.extensions.router import Route, SemanticRouter
 from redisvl.index import AsyncSearchIndex, SearchIndex
-from redisvl.query import CountQuery, FilterQuery, TextQuery, VectorQuery, VectorRangeQuery
+from redisvl.query import (
+    AggregateHybridQuery,
+    CountQuery,
+    FilterQuery,
+    MultiVectorQuery,
+    TextQuery,
+    Vector,
+    VectorQuery,
+    VectorRangeQuery,
+)
 from redisvl.query.filter import Geo, GeoRadius, Num, Tag, Text
 from redisvl.redis.utils import array_to_buffer
 from redisvl.utils.vectorize import CustomVectorizer
@@ -51,6 +61,21 @@ def check_queries(index):
     assert [len(page) for page in index.paginate(FilterQuery(), page_size=2)] == [2, 1]
 
 
+def check_aggregations(index):
+    settings = {"return_fields": ["name"], "num_results": 2}
+    hybrid = AggregateHybridQuery(
+        "dog", "text", embed("cat"), "vector", alpha=0.3, stopwords=None, **settings
+    )
+    assert [each["name"] for each in index.query(hybrid)] == ["n-2", "n-1"]
+    vectors = [Vector(vector=embed(topic), field_name="vector") for topic in ("cat", "dog")]
+    assert [each["name"] for each in index.query(MultiVectorQuery(vectors, **settings))] == [
+        "n-2",
+        "n-1",
+    ]
+    index.update_by_filter(Tag("sender") == "Jon Doe", {"sender": "jon"})
+    assert index.query(CountQuery(Tag("sender") == "jon")) == 2
+
+
 async def check_existing(url, schema):
     async with await AsyncSearchIndex.from_existing("notes", redis_url=url) as index:
         assert index.schema.index == schema.index
@@ -71,6 +96,9 @@ def check_extensions(url):
         history.add_message({"role": "user", "content": text})
     assert history.get_recent(top_k=2, as_text=True) == ["my dog", "my fish"]
     assert history.get_relevant("cats", as_text=True) == ["my cat"]
+    routes = [Route(name=topic, references=[f"my {topic}"]) for topic in ("cat", "dog")]
+    router = SemanticRouter("topics", routes, settings["vectorizer"], redis_url=url)
+    assert (router("a barking dog").name, router("a fish").name) == ("dog", None)
 
 
 if __name__ == "__main__":
@@ -78,5 +106,6 @@ if __name__ == "__main__":
         for storage in ("hash", "json"):
             index = load(url, storage)
             check_queries(index)
+            check_aggregations(index)
             asyncio.run(check_existing(url, index.schema))
         check_extensions(url)

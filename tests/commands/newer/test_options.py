@@ -90,7 +90,7 @@ def test_random_polygons(valkey: Reference, handlers: Ours) -> None:
         ("VCARD v", b"vector sets"),
         ("BF.ADD k a", b"Bloom filters"),
         ("TS.GET k", b"time series"),
-        ("FT.AGGREGATE i *", b"aggregation"),
+        ("FT.HYBRID i *", b"hybrid queries"),
         ("ft.sugget k a", b"suggestions"),
         ("CLUSTER migrateslots", b"slot migration"),
     ],

@@ -24,7 +24,7 @@ COLORS = ("red", "Red", "rose", "sky-blue", "dark green")
 NUMBERS = (-2, 0, 1, 1.5, 2, 3, 1e12)
 PLACES = ((13.4, 52.5), (13.5, 52.5), (2.35, 48.85), (179.9, 0), (-179.9, 0.1), (100, 84))
 
-Document = dict[str, list[Any]]  # the values of each field
+Document = dict[str, list[Any]]  # the values of each field, and the names of the absent ones
 
 
 def random_definition(rng: Random, kind: str) -> list[str]:
@@ -92,7 +92,7 @@ def from_json(text: bytes) -> Document | None:
 
 
 def _from_tree(tree: dict[str, Any]) -> Document | None:
-    document: Document = {}
+    document: Document = {"absent": [name for name in TYPES if name not in tree]}
     for name in TYPES:
         value = tree.get(name)
         is_several = isinstance(value, list) and name != "v"

@@ -186,7 +186,9 @@ class Queries:
         field = self._rng.choice(("color", "n"))
         return Query(
             f"ismissing(@{field})",
-            lambda corpus: {key: 0 for key, each in corpus.documents.items() if not each[field]},
+            lambda corpus: {
+                key: 0 for key, each in corpus.documents.items() if field in each["absent"]
+            },
         )
 
     def _vector_range(self) -> Query:

@@ -1,4 +1,4 @@
-"""A random call of FT.SEARCH, and the comparison of its reply with a full scan."""
+"""A random call of FT.SEARCH or FT.AGGREGATE, and the comparison of its reply with a full scan."""
 
 import math
 from collections.abc import Sequence
@@ -25,9 +25,13 @@ class Search:
         if self._nearest:
             self._vector, name = queries.vector()
             text = f"({text})=>[KNN {self._nearest} @v {name} AS d]"
-        options: list[list[Any]] = [["DIALECT", 2], ["WITHSCORES"]]
+        options: list[list[Any]] = [["DIALECT", 2]]
         if queries.parameters:
             options.append(["PARAMS", len(queries.parameters), *queries.parameters])
+        self.argv = self._call(rng, text, options)
+
+    def _call(self, rng: Random, text: str, options: list[list[Any]]) -> list[Any]:
+        options.append(["WITHSCORES"])
         self._sort_by = rng.choice(("", "", "", "n", "title"))
         self._descends = rng.random() < 0.5
         if self._sort_by:
@@ -38,7 +42,7 @@ class Search:
             self._page = slice(offset, offset + count)
             options.append(["LIMIT", offset, count])
         rng.shuffle(options)
-        self.argv = ["FT.SEARCH", kind, text, *[word for option in options for word in option]]
+        return ["FT.SEARCH", self._kind, text, *[word for option in options for word in option]]
 
     def check(self, reply: Any, scanned: list[Any]) -> int:
         """Assert that a RESP2 reply agrees with the replies to `scan`; return the total."""
@@ -61,6 +65,9 @@ class Search:
                 contents[key] = {b"$": value} if is_json else _pairs(value)
                 if document := from_json(value) if is_json else from_hash(contents[key]):
                     corpus.documents[key] = document
+        return self._compare(reply, corpus, contents)
+
+    def _compare(self, reply: list[Any], corpus: Corpus, contents: dict[bytes, Any]) -> int:
         scores = self._query.matches(corpus)
         ordered = self._ordered(corpus, scores)
         page, keys = ordered[self._page], reply[1::3]
@@ -96,6 +103,55 @@ class Search:
             if (values := corpus.documents[key][self._sort_by])
         }
         return sorted(firsts, key=firsts.get, reverse=self._descends) + sorted(keys - firsts.keys())
+
+
+class Aggregation(Search):
+    """Computes a number for each match, and then lists or groups the rows."""
+
+    def _call(self, rng: Random, text: str, options: list[list[Any]]) -> list[Any]:
+        self._sort_by, self._lowest = "", rng.choice((None, None, -3, 3))
+        self._group_by, self._count = rng.choice(("", "color", "n")), rng.choice((2, 100))
+        stages: list[Any] = ["LOAD", 2, "@__key", "@n", "APPLY", "1 + 2 * @n", "AS", "m"]
+        if self._lowest is not None:
+            stages += ["FILTER", f"@m >= {self._lowest}"]
+        if self._group_by:
+            stages += f"GROUPBY 1 @{self._group_by} REDUCE COUNT 0 AS count".split()
+            stages += "REDUCE SUM 1 @m AS sum REDUCE TOLIST 1 @__key AS keys".split()
+        else:
+            stages += [*"SORTBY 4 @m DESC @__key ASC MAX".split(), self._count]
+        words = [word for option in options for word in option]
+        return ["FT.AGGREGATE", self._kind, text, *stages, *words]
+
+    def _compare(self, reply: list[Any], corpus: Corpus, contents: dict[bytes, Any]) -> int:
+        keys = self._ordered(corpus, self._query.matches(corpus))
+        firsts = {key: corpus.documents[key]["n"][:1] for key in keys}
+        numbers = {key: 1 + 2 * first[0] for key, first in firsts.items() if first}
+        if self._lowest is not None:
+            keys = [key for key in numbers if numbers[key] >= self._lowest]
+        rows = list(map(_pairs, reply[1:]))
+        if not self._group_by:
+            keys.sort(key=lambda key: (-numbers.get(key, -math.inf), key))
+            due = [(key, numbers.get(key)) for key in keys[: self._count]]
+            found = [(row[b"__key"], float(row[b"m"]) if b"m" in row else None) for row in rows]
+            assert (reply[0], found) == (len(keys), due), f"a scan gives the rows {due}"
+            return len(keys)
+        groups: dict[Any, list[bytes]] = {}
+        for key in sorted(keys):
+            value = next(iter(corpus.documents[key][self._group_by]), None)
+            if self._group_by == "color":  # a hash has its tags in one string
+                value = contents[key].get(b"color", value and value.encode())
+            groups.setdefault(value, []).append(key)
+        assert reply[0] == len(rows) == len(groups), f"a scan gives the groups {groups}"
+        for row in rows:
+            value = row[self._group_by.encode()]
+            members = groups.pop(value and float(value) if self._group_by == "n" else value, [])
+            assert (sorted(row[b"keys"]), int(row[b"count"])) == (members, len(members)), members
+            assert math.isclose(float(row[b"sum"]), sum(numbers.get(key, 0) for key in members))
+        return len(keys)
+
+
+def random_search(rng: Random, kind: str, keys: Sequence[str] = KEYS) -> Search:
+    return (Aggregation if rng.random() < 0.3 else Search)(rng, kind, keys)
 
 
 def _pairs(items: list[bytes]) -> dict[bytes, bytes]:

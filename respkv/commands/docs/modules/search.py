@@ -5,6 +5,24 @@ from typing import Final
 from respkv.commands.docs.text import Text
 
 TEXTS: Final = {
+    "FT.AGGREGATE": Text(
+        "Transform, group and sort the documents that match a query",
+        since="8.0.0",
+        complexity="O(N) for N matches, and O(N log N) with SORTBY",
+        syntax="index query [option...]",
+    ),
+    "FT.ALTER": Text(
+        "Add fields to an index",
+        since="8.0.0",
+        complexity="O(1); each node then builds the index again in the background",
+        syntax="index SCHEMA ADD field...",
+    ),
+    "FT.CURSOR": Text(
+        "Read the next rows of an aggregation, or discard them",
+        since="8.0.0",
+        complexity="O(N) for N rows",
+        syntax="action(READ | DEL) index cursor:integer [COUNT count:integer]",
+    ),
     "FT.CREATE": Text(
         "Define an index of hashes or JSON documents; refused in cluster mode",
         since="8.0.0",

@@ -1,25 +1,27 @@
 """What the indexes of all field types have in common."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain, islice
 from typing import Any, Final, Generic, TypeVar
 
 from pyroaring import BitMap
 
 from respkv.json.budget import Budget
 from respkv.json.paths import compile_path
+from respkv.scripts.preemption import checkpoint
 from respkv.search.arguments import invalid, quoted
 from respkv.search.index.matching import Context
 from respkv.search.index.ordering import Criterion
-from respkv.search.index.structures.columns import Memory
+from respkv.search.index.structures.columns import Array, Memory
 from respkv.search.schema import Field, Schema
 
-# Indexing a document is one step of the event loop, so these limit its pause.
-VALUES_MAX: Final = 32_768
-TEXT_BYTES_MAX: Final = 2 << 20
+PACED_ITEMS: Final = 256  # between two pauses of a large document's indexing
 
+Item = TypeVar("Item")
 Parsed = TypeVar("Parsed")
 Loader = Callable[[int], Any]  # returns a document's hash fields, or its parsed JSON
+FirstValues = Callable[[Array], list[Any]]  # of the documents at some places of an array of IDs
 
 
 class NotIndexable(Exception):
@@ -33,19 +35,25 @@ class FieldIndex(ABC, Generic[Parsed]):
 
     def __init__(self, field: Field, schema: Schema, memory: Memory) -> None:
         self.field = field
-        self.missing = BitMap()
+        self.missing = BitMap()  # the documents without a value
+        self.absent = BitMap()  # those of them that have not even null or an empty array
         self._memory = memory
         self._path = compile_path(field.identifier) if schema.is_json else None
 
-    def values(self, content: Any, budget: Budget) -> list[Any]:
-        """Return the field's values in a hash or in parsed JSON, without nulls."""
+    def selected(self, content: Any, budget: Budget) -> list[Any]:
+        """Return what the field's identifier selects in a hash or in parsed JSON."""
         if self._path is None:
             value = content.get(self.field.identifier)
             return [] if value is None else [value]
+        return self._path.values(content, budget)
+
+    def flattened(self, selected: list[Any]) -> list[Any]:
+        """Return the values to index: an array stands for its elements, and null for none."""
+        if self._path is None:
+            return selected
         values: list[Any] = []
-        for found in self._path.values(content, budget):
+        for found in paced(selected):
             values += found if self._is_several(found) else [found]
-            check_count(len(values))
         return [value for value in values if value is not None]
 
     def _is_several(self, found: Any) -> bool:
@@ -61,24 +69,31 @@ class FieldIndex(ABC, Generic[Parsed]):
     @abstractmethod
     def remove(self, document: int) -> None: ...
 
+    def first_values(self, ids: Array) -> FirstValues | None:
+        """Return a copy of these documents' first values; None if the index does not keep them."""
+        return None
+
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         """Return the ascending order of the documents that have a value."""
         name, kind = quoted(self.field.name), self.field.kind
         raise invalid(f"SORTBY is not supported for the {kind} field {name}")
 
 
-def check_count(count: int) -> None:
-    if count > VALUES_MAX:
-        raise NotIndexable(f"more than {VALUES_MAX} values or distinct words")
+def paced(items: Collection[Item]) -> Iterable[Item]:
+    """Return the items of a loop that lets other clients be served if it is long."""
+    return items if len(items) <= PACED_ITEMS else chain.from_iterable(_parts(iter(items)))
+
+
+def _parts(items: Iterator[Item]) -> Iterator[list[Item]]:
+    while part := list(islice(items, PACED_ITEMS)):
+        yield part
+        checkpoint()
 
 
 def as_strings(values: list[Any]) -> list[bytes]:
-    strings, size = [], 0
-    for value in values:
+    strings = []
+    for value in paced(values):
         if not isinstance(value, (bytes, str)):
             raise NotIndexable("expected a string")
         strings.append(value.encode() if isinstance(value, str) else value)
-        size += len(strings[-1])
-        if size > TEXT_BYTES_MAX:
-            raise NotIndexable(f"more than {TEXT_BYTES_MAX} bytes")
     return strings

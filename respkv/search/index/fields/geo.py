@@ -7,7 +7,7 @@ import numpy as np
 
 from respkv.commands.geo.geohash import EARTH_RADIUS_M
 from respkv.search.arguments import number_or_nan
-from respkv.search.index.fields.base import NotIndexable, as_strings
+from respkv.search.index.fields.base import NotIndexable, as_strings, paced
 from respkv.search.index.fields.rows import RowIndex
 from respkv.search.index.matching import Condition, Context
 from respkv.search.index.structures.columns import Array, Memory
@@ -26,7 +26,7 @@ class GeoIndex(RowIndex):
 
     def parse(self, values: list[Any]) -> list[Array]:
         points = []
-        for string in as_strings(values):
+        for string in paced(as_strings(values)):
             numbers = [number_or_nan(part) for part in string.replace(b",", b" ").split(None, 2)]
             if len(numbers) != 2 or not is_point(*numbers):
                 raise NotIndexable("expected 'longitude,latitude', within 180 and 90 degrees")

@@ -6,8 +6,9 @@ from typing import Any
 
 import numpy as np
 
+from respkv.search.aggregation.values import Stored
 from respkv.search.arguments import number_or_nan
-from respkv.search.index.fields.base import FieldIndex, Loader, NotIndexable
+from respkv.search.index.fields.base import FieldIndex, FirstValues, Loader, NotIndexable, paced
 from respkv.search.index.matching import Condition, Context
 from respkv.search.index.ordering import Criterion
 from respkv.search.index.structures.columns import (
@@ -31,11 +32,11 @@ class NumericIndex(FieldIndex[list[float]]):
         self.multi_valued = 0  # the number of such documents
 
     def parse(self, values: list[Any]) -> list[float]:
-        return list(dict.fromkeys(map(_number, values)))
+        return list(dict.fromkeys(map(_number, paced(values))))
 
     def add(self, document: int, parsed: list[float]) -> None:
         self.first.set(document, parsed[0] if parsed else nan)
-        for value in parsed:
+        for value in paced(parsed):
             self.sorted.add(value, document)
         if len(parsed) > 1:
             self._others.set(document, array("d", parsed[1:]).tobytes())
@@ -46,11 +47,15 @@ class NumericIndex(FieldIndex[list[float]]):
         if not isnan(first := self.first.values.item(document)):
             self.sorted.remove(first, document)
         if self.multi_valued and (others := self._others.get(document)):
-            for value in array("d", others):
+            for value in paced(array("d", others)):
                 self.sorted.remove(value, document)
             self._others.set(document, b"")
             self.multi_valued -= 1
             self._memory.used -= BYTES_OVERHEAD + 8 + len(others)
+
+    def first_values(self, ids: Array) -> FirstValues:
+        numbers = self.first.values.take(ids)
+        return lambda places: [None if isnan(at) else Stored(at) for at in numbers[places].tolist()]
 
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return [self.first.values.take]

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from respkv.search.index.fields.base import FieldIndex
+from respkv.search.index.fields.base import FieldIndex, paced
 from respkv.search.index.matching import Context
 from respkv.search.index.structures.columns import Array
 from respkv.search.index.structures.matrix import Matrix
@@ -12,7 +12,7 @@ class RowIndex(FieldIndex[list[Array]]):
     matrix: Matrix
 
     def add(self, document: int, parsed: list[Array]) -> None:
-        self.matrix.add(document, parsed)
+        self.matrix.add(document, paced(parsed))
 
     def remove(self, document: int) -> None:
         self.matrix.remove(document)

@@ -3,7 +3,7 @@
 from array import array
 from typing import Any
 
-from respkv.search.index.fields.base import FieldIndex, Loader, as_strings, check_count
+from respkv.search.index.fields.base import FieldIndex, FirstValues, Loader, as_strings, paced
 from respkv.search.index.fields.terms import HasTerm, SortValues
 from respkv.search.index.matching import Context
 from respkv.search.index.ordering import Criterion
@@ -15,7 +15,7 @@ from respkv.search.query.tree import Tags
 from respkv.search.query.words import lowercase
 from respkv.search.schema import Field, Schema
 
-Parsed = tuple[bytes | None, list[bytes]]  # the value to sort by, and the distinct tags
+Parsed = tuple[bytes | None, bytes | None, list[bytes]]  # the first value, as sorted, and the tags
 
 
 class TagIndex(FieldIndex[Parsed]):
@@ -30,30 +30,34 @@ class TagIndex(FieldIndex[Parsed]):
         self.sort_values = SortValues(memory, self.terms)
         self._lists = ObjectColumn[bytes | None](memory, None)
         self.list_count = 0
+        self._originals = ObjectColumn(memory, b"")  # first values that differ from the sort value
 
     def parse(self, values: list[Any]) -> Parsed:
         if not values:
-            return None, []
+            return None, None, []
         flags, separator = self.field.flags, self.field.separator
         strings = as_strings([str(each).lower() if type(each) is bool else each for each in values])
         pieces = separator.join(strings).split(separator) if separator else strings
-        check_count(len(pieces))
         if separator:
-            pieces = list(map(bytes.strip, pieces))
+            pieces = list(map(bytes.strip, paced(pieces)))
         keeps_case = "CASESENSITIVE" in flags
-        tags = dict.fromkeys(pieces if keeps_case else map(lowercase, pieces))
+        tags = dict.fromkeys(paced(pieces) if keeps_case else map(lowercase, paced(pieces)))
         if "INDEXEMPTY" not in flags:
             tags.pop(b"", None)
-        return strings[0] if keeps_case or "UNF" in flags else lowercase(strings[0]), list(tags)
+        first = strings[0]
+        return first, first if keeps_case or "UNF" in flags else lowercase(first), list(tags)
 
     def add(self, document: int, parsed: Parsed) -> None:
-        sort_value, tags = parsed
+        first, sort_value, tags = parsed
+        if first and first != sort_value:
+            self._originals.set(document, first)
+            self._memory.used += BYTES_OVERHEAD + 8 + len(first)
         entry = self.sort_values.add(document, sort_value)
         if tags == [sort_value]:
             self.postings.add(entry, document)
         elif entry:
-            terms = array("I", [self.terms.find(tag) or self.terms.add(tag) for tag in tags])
-            for term in terms:
+            terms = array("I", [self.terms.find(tag) or self.terms.add(tag) for tag in paced(tags)])
+            for term in paced(terms):
                 self.postings.add(term, document)
             self._lists.set(document, terms.tobytes())
             self.list_count += 1
@@ -63,17 +67,32 @@ class TagIndex(FieldIndex[Parsed]):
         entry = self.sort_values.remove(document)
         if not entry:
             return
+        if original := self._originals.get(document):
+            self._originals.set(document, b"")
+            self._memory.used -= BYTES_OVERHEAD + 8 + len(original)
         terms = [entry]
         if self.list_count and (packed := self._lists.get(document)) is not None:
             terms = array("I", packed).tolist()
             self._lists.set(document, None)
             self.list_count -= 1
             self._memory.used -= BYTES_OVERHEAD + 8 + len(packed)
-        for term in terms:
+        for term in paced(terms):
             self.postings.remove(term, document)
-        for term in {entry, *terms}:
+        for term in paced({entry, *terms}):
             if not self.sort_values.is_used(term) and not self.postings.count([term]):
                 self.terms.remove(term)
+
+    def first_values(self, ids: Array) -> FirstValues:
+        entries = self.sort_values.by_document.values.take(ids)
+        strings, originals = self.terms.strings.copy(), self._originals.copy()
+
+        def values(places: Array) -> list[Any]:
+            pairs = zip(ids[places].tolist(), entries[places].tolist(), strict=True)
+            return [
+                originals.get(at) or strings.get(entry) if entry else None for at, entry in pairs
+            ]
+
+        return values
 
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return self.sort_values.criteria()

@@ -1,7 +1,9 @@
 """TEXT fields: the words of each document, and the documents and frequencies of each word."""
 
+import re
 from array import array
 from collections import Counter, defaultdict
+from collections.abc import Callable
 from functools import cache
 from typing import Any, Final
 
@@ -10,7 +12,8 @@ from pyroaring import BitMap
 from Stemmer import Stemmer
 
 from respkv.json.budget import Budget
-from respkv.search.index.fields.base import FieldIndex, Loader, as_strings, check_count
+from respkv.scripts.preemption import checkpoint
+from respkv.search.index.fields.base import PACED_ITEMS, FieldIndex, Loader, as_strings, paced
 from respkv.search.index.fields.terms import SortValues
 from respkv.search.index.matching import Context
 from respkv.search.index.ordering import Criterion
@@ -26,8 +29,10 @@ from respkv.search.index.structures.postings import Postings
 from respkv.search.query.words import has_separator, lowercase, split_words, stopwords_of
 from respkv.search.schema import Field, Schema
 
-# The value to sort by, the words of each value, their frequencies, and the stopwords.
-Parsed = tuple[bytes, list[list[bytes]], Counter[bytes], frozenset[bytes]]
+Parsed = tuple[bytes, list[list[bytes]]]  # the value to sort by, and the words of each value
+_BATCH_WORDS: Final = 1 << 19  # sorting this many takes about ten milliseconds
+_SPLIT_BYTES: Final = 64 << 10
+_UNESCAPED_BREAK: Final = re.compile(rb"(?<!\\)[\s,.;]")
 _STEMMED_BYTES_MAX: Final = 128
 _SORT_PREFIX_BYTES: Final = 7
 
@@ -48,6 +53,57 @@ def stem_of(word: bytes, language: str) -> bytes:
     return stem.encode() or word
 
 
+def _words_of(text: bytes) -> list[bytes]:
+    words: list[bytes] = []
+    start = 0
+    while found := _UNESCAPED_BREAK.search(text, start + _SPLIT_BYTES):
+        words += split_words(text[start : found.end()])
+        start = found.end()
+        checkpoint()
+    words += split_words(text[start:])
+    return words
+
+
+class _TermIds(dict[bytes, int]):
+    """Remembers the terms of words; a stopword has 0."""
+
+    def __init__(self, term_of: Callable[[bytes], int]) -> None:
+        self._term_of = term_of
+
+    def __missing__(self, word: bytes) -> int:
+        term = self[word] = self._term_of(word)
+        return term
+
+
+class _Batch:
+    """The documents whose postings have yet to be added, and all their terms."""
+
+    def __init__(self, terms: _TermIds) -> None:
+        self.terms = terms
+        self.documents, self.sizes, self.words = array("I"), array("i"), array("I")
+
+    def add(self, document: int, sequence: "array[int]") -> None:
+        self.documents.append(document)
+        self.sizes.append(len(sequence))
+        self.words += sequence
+
+
+def _runs(values: Array) -> tuple[Array, Array]:
+    """Return where each run of equal values begins, and its length."""
+    firsts = np.flatnonzero(np.concatenate([[True][: len(values)], values[1:] != values[:-1]]))
+    return firsts, np.diff(firsts, append=len(values))
+
+
+def _extend(postings: Postings, terms: Array, documents: Array) -> None:
+    firsts, counts = _runs(terms)
+    packed = documents.tobytes()
+    spans = zip(terms[firsts].tolist(), (4 * firsts).tolist(), (4 * counts).tolist(), strict=True)
+    for number, (term, start, size) in enumerate(spans, 1):
+        postings.extend(term, packed[start : start + size])
+        if number % PACED_ITEMS == 0:
+            checkpoint()
+
+
 class TextIndex(FieldIndex[Parsed]):
     def __init__(self, field: Field, schema: Schema, memory: Memory) -> None:
         super().__init__(field, schema, memory)
@@ -60,7 +116,9 @@ class TextIndex(FieldIndex[Parsed]):
         self.repeats: list[Postings] = []
         self.sequences = ObjectColumn(memory, b"")  # term IDs, with a 0 after each value
         self.lengths = Column(memory, np.uint32)
+        self.top_frequencies = Column(memory, np.uint32)  # of each document's most frequent word
         self.total_length = 0
+        self._batch: _Batch | None = None
         self._stems = Dictionary(memory)
         self._inflections = Postings(memory)  # for each stem, its terms other than itself
         self._sort_strings = Dictionary(memory)  # with SORTABLE
@@ -70,35 +128,34 @@ class TextIndex(FieldIndex[Parsed]):
     def parse(self, values: list[Any]) -> Parsed:
         strings = as_strings(values)
         empty = [b""] if "INDEXEMPTY" in self.field.flags else []
-        texts = [split_words(string) if string else empty for string in strings]
-        frequencies = Counter[bytes]()
-        for words in texts:
-            frequencies.update(words)
-        check_count(len(frequencies))
-        stopwords = self._stopwords.intersection(frequencies)
-        for word in stopwords:
-            frequencies.pop(word)
-        return self._sort_value(strings), texts, frequencies, stopwords
+        texts = [_words_of(string) if string else empty for string in paced(strings)]
+        return self._sort_value(strings), texts
 
     def _sort_value(self, strings: list[bytes]) -> bytes:
         first = strings[0] if strings else b""
         return first if "UNF" in self.field.flags else lowercase(first)
 
     def add(self, document: int, parsed: Parsed) -> None:
-        sort_value, texts, frequencies, stopwords = parsed
-        for word in stopwords:
-            self.by_stopword[word].add(document)
-        terms = {}
-        for word, frequency in frequencies.items():
-            term = terms[word] = self.terms.find(word) or self._add_term(word)
-            self.postings.add(term, document)
-            if frequency > 1:
-                for postings in self._repeats_of(frequency):
-                    postings.add(term, document)
+        sort_value, texts = parsed
+        terms = _TermIds(self._term_of) if self._batch is None else self._batch.terms
         sequence = array("I")
-        for words in texts:
-            sequence.extend(filter(None, map(terms.get, words)))
+        for words in paced(texts):
+            ids = [terms[word] for word in paced(words)]
+            if not all(ids):
+                for word in self._stopwords.intersection(paced(words)):
+                    self.by_stopword[word].add(document)
+                ids = list(filter(None, ids))
+            sequence.fromlist(ids)
             sequence.append(0)
+        if self._batch is None or len(sequence) > _BATCH_WORDS:
+            self._add_postings(document, sequence)
+        else:
+            self._batch.add(document, sequence)
+            if len(self._batch.words) > _BATCH_WORDS:
+                self._add_batch(self._batch)
+                self._batch = _Batch(
+                    terms if len(terms) < _BATCH_WORDS else _TermIds(self._term_of)
+                )
         self.sequences.set(document, sequence.tobytes())
         self.lengths.set(document, len(sequence) - len(texts))
         self.total_length += len(sequence) - len(texts)
@@ -109,11 +166,50 @@ class TextIndex(FieldIndex[Parsed]):
             prefix = sort_value[:_SORT_PREFIX_BYTES].ljust(_SORT_PREFIX_BYTES, b"\0")
             self._sort_prefixes.set(document, int.from_bytes(prefix))
 
+    def _term_of(self, word: bytes) -> int:
+        return 0 if word in self._stopwords else self.terms.find(word) or self._add_term(word)
+
+    def _add_postings(self, document: int, sequence: "array[int]") -> None:
+        frequencies = Counter(filter(None, paced(sequence)))
+        self.top_frequencies.set(document, max(frequencies.values(), default=0))
+        for term, frequency in paced(frequencies.items()):
+            self.postings.add(term, document)
+            if frequency > 1:
+                for postings in self._repeats_of(frequency):
+                    postings.add(term, document)
+
+    def begin_batches(self) -> None:
+        """Add postings many at a time. Until `end_batches`, documents are only added."""
+        self._batch = _Batch(_TermIds(self._term_of))
+
+    def end_batches(self, keeps: bool = True) -> None:
+        batch, self._batch = self._batch, None
+        if batch is not None and keeps:
+            self._add_batch(batch)
+
+    def _add_batch(self, batch: "_Batch") -> None:
+        if not batch.documents:
+            return
+        self.top_frequencies.set(batch.documents[-1], 0)  # makes room, as IDs ascend in a build
+        words = np.frombuffer(batch.words, np.uint32)
+        pairs = words.astype(np.uint64) << 32 | np.repeat(np.array(batch.documents), batch.sizes)
+        pairs = np.sort(pairs[words != 0])
+        checkpoint()
+        firsts, frequencies = _runs(pairs)
+        terms, documents = pairs[firsts] >> 32, pairs[firsts].astype(np.uint32)
+        np.maximum.at(self.top_frequencies.values, documents, frequencies.astype(np.uint32))
+        checkpoint()
+        _extend(self.postings, terms, documents)
+        bits = int(frequencies.max(initial=1) - 1).bit_length()
+        for bit, postings in enumerate(self._repeats_of(1 << bits)):
+            has_bit = (frequencies - 1) >> bit & 1 != 0
+            _extend(postings, terms[has_bit], documents[has_bit])
+
     def remove(self, document: int) -> None:
         for documents in self.by_stopword.values():
             documents.discard(document)
         sequence = array("I", self.sequences.get(document))
-        for term, frequency in Counter(filter(None, sequence)).items():
+        for term, frequency in paced(Counter(filter(None, paced(sequence))).items()):
             if frequency > 1:
                 for postings in self._repeats_of(frequency):
                     postings.remove(term, document)
@@ -167,7 +263,7 @@ class TextIndex(FieldIndex[Parsed]):
 
         def by_whole_text(ids: Array) -> Array:
             context.charge(12_000 * len(ids), "define the field of SORTBY as SORTABLE")
-            found = (self.values(load(document), budget) for document in ids.tolist())
+            found = (self.flattened(self.selected(load(at), budget)) for at in ids.tolist())
             texts = [self._sort_value(as_strings(values)) for values in found]
             ranks = {text: rank for rank, text in enumerate(sorted(texts))}
             return np.array([ranks[text] for text in texts])
@@ -176,4 +272,4 @@ class TextIndex(FieldIndex[Parsed]):
 
 
 def _sequence_bytes(length: int) -> int:
-    return 12 + (BYTES_OVERHEAD + 4 * length if length else 0)
+    return 16 + (BYTES_OVERHEAD + 4 * length if length else 0)

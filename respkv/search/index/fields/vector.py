@@ -5,12 +5,13 @@ So its products only give bounds on the distances. Whatever they leave undecided
 in a reply, is computed again in double precision and in a fixed order.
 """
 
+from math import sqrt
 from typing import Any, Final
 
 import numpy as np
 
 from respkv.search.arguments import invalid, quoted
-from respkv.search.index.fields.base import NotIndexable
+from respkv.search.index.fields.base import NotIndexable, paced
 from respkv.search.index.fields.rows import RowIndex
 from respkv.search.index.matching import Condition, Context
 from respkv.search.index.ordering import nth_smallest
@@ -41,14 +42,14 @@ class VectorIndex(RowIndex):
 
     def parse(self, values: list[Any]) -> list[Array]:
         with np.errstate(all="ignore"):
-            return [self._vector(value) for value in values]
+            return [self._vector(value) for value in paced(values)]
 
     def _vector(self, value: Any) -> Array:
         encoded = self._from_bytes(value) if isinstance(value, bytes) else self._from_json(value)
         if self.field.data_type == "BFLOAT16":
             encoded = (encoded.astype(np.uint32) << 16).view(np.float32)
         vector = encoded.astype(np.float64)
-        if not abs(vector).max() <= _COMPONENT_MAX:
+        if not (vector.dot(vector) <= _COMPONENT_MAX or abs(vector).max() <= _COMPONENT_MAX):
             raise NotIndexable(f"a component is NaN, infinite or beyond {_COMPONENT_MAX}")
         return vector
 
@@ -75,12 +76,13 @@ class VectorIndex(RowIndex):
         return encoded
 
     def add(self, document: int, parsed: list[Array]) -> None:
-        for row, vector in zip(self.matrix.add(document, parsed), parsed, strict=True):
+        rows = self.matrix.add(document, paced(parsed))
+        for row, vector in zip(rows, paced(parsed), strict=True):
             self.norms.set(row, _norm(vector))
 
 
 def _norm(vector: Array) -> float:
-    return max(float(np.sqrt(vector @ vector)), _NORM_MIN)
+    return max(sqrt(vector.dot(vector)), _NORM_MIN)
 
 
 class Distances:

@@ -81,6 +81,12 @@ class ObjectColumn(Generic[Item]):
         chunks = self._chunks
         return [chunks[position >> 8][position & 255] for position in positions]
 
+    def copy(self) -> "ObjectColumn[Item]":
+        """Return a copy that no index owns."""
+        other = ObjectColumn(Memory(), self._blank[0])
+        other._chunks = [each if each is self._blank else each.copy() for each in self._chunks]
+        return other
+
     def set(self, position: int, item: Item) -> None:
         chunks, number = self._chunks, position >> 8
         if number >= len(chunks):

@@ -1,6 +1,6 @@
 """Rows of equal width, of which each document owns any number: vectors, or coordinates."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import numpy as np
@@ -25,7 +25,7 @@ class Matrix:
         self.first_rows = Column(memory, np.uint32)  # by document
         self._next_rows = Column(memory, np.uint32)  # of the same document
 
-    def add(self, document: int, values: list[Array]) -> list[int]:
+    def add(self, document: int, values: Iterable[Array]) -> list[int]:
         rows = [0]
         for value in values:
             row = self.rows.allocate()
@@ -38,7 +38,7 @@ class Matrix:
             self._next_rows.set(row, rows[-1])
             rows.append(row)
         self.first_rows.set(document, rows[-1])
-        self._memory.used += len(values) * (self.row_bytes + 12)
+        self._memory.used += (len(rows) - 1) * (self.row_bytes + 12)
         return rows[1:]
 
     def remove(self, document: int) -> None:

@@ -40,6 +40,20 @@ class Postings:
         else:
             self._lists.set(term, BitMap(array("I", members + _pack(member)), optimize=False))
 
+    def extend(self, term: int, packed: bytes) -> None:
+        """Add several members, which are the bytes of an array of uint32."""
+        members, added = self._lists.get(term), len(packed) >> 2
+        if not isinstance(members, bytes):
+            self._memory.used += added + 3 * min(max(_DENSE_MEMBERS - len(members), 0), added)
+            members.update(array("I", packed))
+            return
+        self._memory.used += added + 3 * min(_DENSE_MEMBERS - (len(members) >> 2), added)
+        if not members:
+            self._memory.used += BYTES_OVERHEAD + 8
+        members += packed
+        is_short = len(members) <= _PACKED_BYTES_MAX
+        self._lists.set(term, members if is_short else BitMap(array("I", members), optimize=False))
+
     def remove(self, term: int, member: int) -> bool:
         """Remove a member, and return whether it was the last."""
         members = self._lists.get(term)

@@ -1,0 +1,177 @@
+"""The arguments of FT.AGGREGATE: a query, what to load, and the stages of the pipeline."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from respkv.errors import CommandError
+from respkv.search.aggregation.expressions import ExpressionParser
+from respkv.search.aggregation.reducers import parse_reducer
+from respkv.search.aggregation.stages import Evaluate, Group, Limit, Sort, Stage
+from respkv.search.arguments import (
+    Arguments,
+    invalid,
+    parse_amount,
+    parse_count,
+    quoted,
+    unsupported,
+)
+from respkv.search.query.request import RETURN_MAX, Query
+from respkv.search.schema import Schema
+
+KEY: Final = b"__key"
+SCORE: Final = b"__score"
+STAGES_MAX: Final = 256
+FIELDS_MAX: Final = 64  # of one GROUPBY or SORTBY
+CURSOR_ROWS: Final = 1_000
+IDLE_MS_MAX: Final = 300_000
+
+
+class Aggregation(Query):
+    """A parsed FT.AGGREGATE. `cursor_rows` is 0 without WITHCURSOR."""
+
+    command = "FT.AGGREGATE"
+    loads_all = False
+    has_scores = False
+    cursor_rows = 0
+    idle_ms = IDLE_MS_MAX
+
+    def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
+        self.stages: list[Stage] = []
+        self._schema = schema
+        self._loaded: dict[bytes, bytes] = {}  # fields or paths, by their name in a row
+        self._needed: dict[bytes, None] = {}  # what stages read of a document's row
+        self._made: set[bytes] = set()  # by the stages so far
+        self._is_grouped = False
+        # PARAMS may come last, so a first pass only collects the stages' arguments.
+        self._steps: list[tuple[str, list[bytes]]] = []
+        super().__init__(items, schema, stopwords)
+        for option, words in self._steps:
+            self._add_stage(option, words)
+
+    def inputs(self, given: set[bytes]) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the name in the row and the source of each field that is not among `given`."""
+        yield from self._loaded.items()
+        for name in self._needed:
+            if name not in given and name not in self._loaded:
+                if name == KEY or name in self._schema.fields:
+                    yield name, name
+                elif not self.loads_all:
+                    raise _unknown(name)
+
+    def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
+        words: list[bytes]
+        match option:
+            case "LOAD":
+                self._parse_load(arguments)
+                return
+            case "ADDSCORES":
+                self.has_scores = True
+                return
+            case "WITHCURSOR":
+                self._parse_cursor(arguments)
+                return
+            case "APPLY":
+                words = [arguments.take(option)]
+                words.append(arguments.take("AS") if arguments.accept(b"AS") else words[0])
+            case "FILTER":
+                words = [arguments.take(option)]
+            case "LIMIT":
+                words = [arguments.take(option), arguments.take(option)]
+            case "GROUPBY":
+                words = arguments.counted(option, FIELDS_MAX)
+            case "REDUCE":
+                words = [arguments.take(option), *arguments.counted(option, 4)]
+                parts = [words[0], b",".join([word.lstrip(b"@") for word in words[1:]])]
+                generated = b"__generated_alias" + b"".join(parts).lower()
+                words.append(arguments.take("AS") if arguments.accept(b"AS") else generated)
+            case "SORTBY":
+                words = arguments.counted(option, 2 * FIELDS_MAX)
+            case "MAX":
+                words = [b"0", arguments.take(option)]
+            case _:
+                super()._parse_option(option, arguments, schema)
+                return
+        previous = self._steps[-1][0] if self._steps else ""
+        if previous not in {"REDUCE": ("GROUPBY", option), "MAX": ("SORTBY",)}.get(
+            option, [previous]
+        ):
+            raise invalid(f"{option} must follow {'SORTBY' if option == 'MAX' else 'GROUPBY'}")
+        self._steps.append((option, words))
+        if len(self._steps) > STAGES_MAX:
+            raise invalid(f"an aggregation may have at most {STAGES_MAX} stages and reducers")
+
+    def _parse_load(self, arguments: Arguments) -> None:
+        if any([option == "GROUPBY" for option, _ in self._steps]):
+            raise unsupported("LOAD after GROUPBY")
+        if arguments.accept(b"*"):
+            self.loads_all = True
+            return
+        names = Arguments(arguments.counted("LOAD", 3 * RETURN_MAX))
+        while names.remaining:
+            name = names.take("LOAD").removeprefix(b"@")
+            self._loaded.setdefault(names.take("AS") if names.accept(b"AS") else name, name)
+        if len(self._loaded) > RETURN_MAX:
+            raise invalid(f"LOAD may name at most {RETURN_MAX} fields")
+
+    def _parse_cursor(self, arguments: Arguments) -> None:
+        self.cursor_rows = CURSOR_ROWS
+        while True:
+            if arguments.accept(b"COUNT"):
+                self.cursor_rows = parse_count(arguments.take("COUNT"), "COUNT", 1)
+            elif arguments.accept(b"MAXIDLE"):
+                idle_ms = parse_amount(arguments.take("MAXIDLE"), "MAXIDLE")
+                self.idle_ms = int(min(idle_ms or IDLE_MS_MAX, IDLE_MS_MAX))
+            else:
+                return
+
+    def _add_stage(self, option: str, words: list[bytes]) -> None:
+        if option in ("APPLY", "FILTER"):
+            parser = ExpressionParser(words[0], self.parameters)
+            name = words[1] if option == "APPLY" else None
+            self.stages.append(Evaluate(parser.parse(), parser.size, name))
+            self._read(parser.fields)
+            self._made.update(words[1:])
+        elif option in ("LIMIT", "MAX"):
+            offset, count = [parse_count(word, option) for word in words]
+            if count or option == "LIMIT":
+                self.stages.append(Limit(offset, count))
+        elif option == "SORTBY":
+            self.stages.append(Sort(order := _parse_order(Arguments(words))))
+            self._read([name for name, _ in order])
+        elif option == "GROUPBY":
+            fields = list(dict.fromkeys([word.removeprefix(b"@") for word in words]))
+            self._read(fields)
+            self._before_group = self._made, self._is_grouped
+            self._made, self._is_grouped = set(fields), True
+            self.stages.append(Group(fields))
+        else:
+            self._add_reducer(words[0], words[1:-1], words[-1])
+
+    def _add_reducer(self, name: bytes, items: list[bytes], alias: bytes) -> None:
+        group = self.stages[-1]
+        assert isinstance(group, Group)
+        if alias in self._made:
+            raise invalid(f"Property {quoted(alias)} specified more than once; rename it with AS")
+        group.reducers[alias], fields = parse_reducer(name.upper().decode(errors="replace"), items)
+        self._read(fields, self._before_group)
+        self._made.add(alias)
+
+    def _read(self, fields: list[bytes], row: tuple[set[bytes], bool] | None = None) -> None:
+        made, is_grouped = row or (self._made, self._is_grouped)
+        for name in fields:
+            if name not in made:
+                if is_grouped:
+                    raise _unknown(name)
+                self._needed[name] = None
+
+
+def _parse_order(arguments: Arguments) -> list[tuple[bytes, bool]]:
+    order = []
+    while arguments.remaining:
+        name = arguments.take("SORTBY").removeprefix(b"@")
+        order.append((name, not arguments.accept(b"ASC") and arguments.accept(b"DESC")))
+    return order
+
+
+def _unknown(name: bytes) -> CommandError:
+    return invalid(f"Property {quoted(name)} not loaded nor in schema; name it in LOAD or GROUPBY")

@@ -1,0 +1,39 @@
+"""Rows, which pass through a pipeline in chunks. Making a chunk is one step of the event loop."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from respkv.search.aggregation.values import Value, size_of_value
+from respkv.search.arguments import invalid
+
+CHUNK_ROWS: Final = 256
+HELD_BYTES_MAX: Final = 512 << 20
+
+Row = dict[bytes, Value]
+Chunks = Iterator[list[Row]]  # a chunk may be empty
+
+
+@dataclass
+class Rows:
+    """The input of a pipeline. `is_long`: other clients must be served while it runs."""
+
+    chunks: Chunks
+    is_long: bool
+
+
+class Held:
+    """Counts the memory of what a stage keeps."""
+
+    def __init__(self) -> None:
+        self.size = 0
+
+    def add(self, size: int) -> None:
+        self.size += size
+        if self.size > HELD_BYTES_MAX:
+            raise invalid(
+                "an aggregation may hold at most 512 MiB; select fewer documents or fields"
+            )
+
+    def add_rows(self, rows: list[Row]) -> None:
+        self.add(sum([sum(map(size_of_value, row.values()), 200) for row in rows]))

@@ -1,0 +1,149 @@
+"""Begins one FT.AGGREGATE: copies what it needs of the matches, and makes rows of that in steps."""
+
+from collections.abc import Callable, Iterator
+from math import inf
+from typing import Any, Final
+
+import numpy as np
+
+from respkv.json.budget import Budget
+from respkv.json.paths import Path, compile_paths
+from respkv.keyspace.types.document import print_json
+from respkv.search.aggregation.request import KEY, SCORE, Aggregation
+from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Row, Rows
+from respkv.search.aggregation.values import Stored
+from respkv.search.arguments import invalid, number_or_nan, quoted
+from respkv.search.documents import Load, Source, size_of
+from respkv.search.index.documents import Documents, content_of, loaded
+from respkv.search.index.fields.base import FirstValues
+from respkv.search.index.results import check_size, format_value, is_long
+from respkv.search.index.search import Matches
+from respkv.search.index.structures.columns import Array
+
+_CHUNK_BYTES: Final = 256 << 10
+_ADVICE: Final = "select fewer documents, or use only TAG and NUMERIC fields, which need no loading"
+
+
+class Aggregate(Matches):
+    """Rows are ordered by distance in a KNN query, and otherwise by key."""
+
+    def __init__(self, documents: Documents, request: Aggregation, load: Load) -> None:
+        super().__init__(documents, request, load)
+        self._request = request
+
+    def rows(self) -> Rows:
+        ids, request, keys = self._matches, self._request, self._documents.keys
+        self._context.charge(100 * len(ids))
+        copy = _Copy(ids, keys.strings.copy().take, request)
+        copy.ranks = keys.coarse_ranks(ids)
+        if self._by_distance:
+            copy.ranks = np.unique(self._by_distance(ids), return_inverse=True)[1]
+        for name in self._plan.distances:
+            copy.columns[name] = _numbers(self._distance(name)(ids) if len(ids) else ids)
+        if request.has_scores:
+            copy.columns[SCORE] = _numbers(self._final_scores(ids))
+        copy.empty_row = dict.fromkeys(copy.columns)
+        for label, name in request.inputs(set(copy.columns)):
+            self._add(copy, label, name)
+            copy.empty_row[label] = None
+        if copy.identifiers or request.loads_all:
+            copy.sources = self._sources(keys.strings.take(ids.tolist()), _ADVICE)
+        if self._documents.schema.is_json:
+            paths = [identifier for identifier, _ in copy.identifiers.values()]
+            copy.paths = dict(zip(paths, compile_paths(paths), strict=True))
+        return Rows(copy.chunks(), is_long(len(ids), copy.sources))
+
+    def _add(self, copy: "_Copy", label: bytes, name: bytes) -> None:
+        schema, index = self._documents.schema, self._documents.fields.get(name)
+        self._context.charge(20 * len(copy.ids))
+        wants_all = schema.is_json and self._request.dialect >= 3
+        if name == KEY:
+            keys_of, ids = copy.keys_of, copy.ids
+            copy.columns[label] = lambda places: keys_of(ids[places].tolist())
+        elif name in self._plan.distances or (name == SCORE and name in copy.columns):
+            copy.columns[label] = copy.columns[name]
+        elif index is None:
+            if schema.is_json and not name.startswith(b"$"):
+                raise invalid(f"Property {quoted(name)} not loaded nor in schema; LOAD a JSON path")
+            copy.identifiers[label] = name, False
+        elif not wants_all and (values := index.first_values(copy.ids)):
+            copy.columns[label] = values
+        else:
+            copy.identifiers[label] = index.field.identifier, index.field.kind == "NUMERIC"
+
+
+def _numbers(values: Array) -> FirstValues:
+    return lambda places: [None if at == inf else Stored(at) for at in values[places].tolist()]
+
+
+class _Copy:
+    """It refers to nothing that the index or the keyspace will change."""
+
+    def __init__(
+        self, ids: Array, keys_of: Callable[[list[int]], list[bytes]], request: Aggregation
+    ) -> None:
+        self.ids, self.keys_of = ids, keys_of
+        self.ranks = ids  # order the rows, except that keys break their ties
+        self.empty_row: Row = {}  # gives the fields the order in which the request names them
+        self.columns: dict[bytes, FirstValues] = {}
+        self.identifiers: dict[bytes, tuple[bytes, bool]] = {}  # with: it is a NUMERIC field
+        self.paths: dict[bytes, Path] = {}
+        self.sources: list[Source | Callable[[], Source]] = []
+        self._loads_all, self._dialect = request.loads_all, request.dialect
+
+    def chunks(self) -> Chunks:
+        size = 0
+        for places in self._ordered():
+            rows = [self.empty_row.copy() for _ in range(len(places))]
+            for label, column in self.columns.items():
+                for row, value in zip(rows, column(places), strict=True):
+                    row[label] = value
+            pause_at = size + _CHUNK_BYTES
+            read = 0
+            for row, place in zip(rows, places.tolist(), strict=True) if self.sources else ():
+                source = loaded(self.sources[place])
+                self.sources[place] = b""
+                size += self._fill(row, source)
+                check_size(size)
+                if (read := read + size_of(source) + 2_000) > _CHUNK_BYTES or size > pause_at:
+                    read, pause_at = 0, size + _CHUNK_BYTES
+                    yield []
+            yield rows
+
+    def _ordered(self) -> Iterator[Array]:
+        order = self.ranks.argsort()
+        yield order[:0]
+        ranks, start = self.ranks[order], 0
+        while start < len(order):
+            last = ranks[min(start + CHUNK_ROWS, len(order)) - 1]
+            stop = int(ranks.searchsorted(last, "right"))
+            places = order[start:stop]
+            keys = zip(
+                ranks[start:stop].tolist(), self.keys_of(self.ids[places].tolist()), strict=True
+            )
+            yield places[sorted(range(len(places)), key=list(keys).__getitem__)]
+            start = stop
+
+    def _fill(self, row: Row, source: Source) -> int:
+        """Add the fields of a document to its row; return their size."""
+        found: Row = {}
+        content, budget = content_of(source) if self.identifiers else source, Budget()
+        for label, (identifier, is_numeric) in self.identifiers.items():
+            if isinstance(source, bytes):
+                found[label] = self._json_value(self.paths[identifier].values(content, budget))
+            elif (value := source.get(identifier)) is not None:
+                found[label] = Stored(number_or_nan(value)) if is_numeric else value
+        if self._loads_all:
+            whole = {b"$": source} if isinstance(source, bytes) else source
+            found = {name: value for name, value in whole.items() if name not in row} | found
+        row |= found
+        return sum([len(value) for value in found.values() if isinstance(value, bytes)])
+
+    def _json_value(self, values: list[Any]) -> bytes | float | None:
+        if values and self._dialect >= 3:
+            return print_json(values)
+        if not values or values[0] is None:
+            return None
+        text = format_value(values[0])
+        is_number = type(values[0]) is float or (type(values[0]) is int and abs(values[0]) <= 2**53)
+        return Stored(values[0]) if is_number else text

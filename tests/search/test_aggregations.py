@@ -1,0 +1,142 @@
+"""FT.AGGREGATE, FT.CURSOR and FT.ALTER, as a client sees them."""
+
+import pytest
+
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.search.test_consistency import MANY, fill
+
+CREATE = "FT.CREATE idx PREFIX 1 doc: SCHEMA title TEXT color TAG n NUMERIC"
+DOCUMENTS = (
+    "HSET doc:a title 'red red shoe' color Red n 10 extra x",
+    "HSET doc:b title 'red hat' color Red n 2",
+    "HSET doc:c title hat color blue n 3",
+    "HSET doc:d title sock",
+)
+
+
+@pytest.fixture
+def client(server):
+    with InlineClient(server) as client:
+        assert client.pipeline(*DOCUMENTS, CREATE)[-1] == b"OK"
+        yield client
+
+
+@pytest.fixture
+def group():
+    with SimulatedReplicatedCluster() as group:
+        assert InlineClient(group.leader()).pipeline(*DOCUMENTS, CREATE)[-1] == b"OK"
+        yield group
+
+
+def text_of(reply):
+    if isinstance(reply, list):
+        return f"[{' '.join(map(text_of, reply))}]"
+    return reply.decode() if isinstance(reply, bytes) else str(reply)
+
+
+def test_expressions(client):
+    for expression, value in {
+        "1 + 2 * @n ^ 2": "201",
+        "-@n % 4 / 8": "-0.25",
+        "1 / 3": "0.333333333333",
+        "@n / 0": "inf",
+        "@n > 9 && !(@color == 'red' || @n == $p)": "1",
+        "case(exists(@color), upper(substr(@title, 4, 3)), 0)": "RED",
+        "format('%s:%s', @color, floor(sqrt(@n)))": "Red:3",
+        "split('a, b')": "[a b]",
+        "timefmt(day(86400 * 366 + 5))": "1971-01-02T00:00:00Z",
+    }.items():
+        reply = client(f'FT.AGGREGATE idx shoe APPLY "{expression}" AS x PARAMS 2 p 3')
+        assert text_of(reply[1][-1]) == value, expression
+
+
+def test_reducers(client):
+    for reducer, value in {
+        "COUNT 0": "4",
+        "COUNT_DISTINCT 1 @color": "2",
+        "SUM 1 @n": "15",
+        "MIN 1 @n": "2",
+        "MAX 1 @n": "10",
+        "AVG 1 @n": "5",
+        "STDDEV 1 @n": "4.35889894354",
+        "QUANTILE 2 @n 0.5": "3",
+        "TOLIST 1 @color": "[Red blue]",
+        "FIRST_VALUE 4 @title BY @n ASC": "red hat",
+    }.items():
+        reply = client(f"FT.AGGREGATE idx * GROUPBY 0 REDUCE {reducer} AS x")
+        assert text_of(reply) == f"[1 [x {value}]]"
+
+
+def test_stages(client):
+    for call, reply in {
+        "* GROUPBY 1 @color REDUCE COUNT 0 AS c": "[3 [color Red c 2] [color blue c 1] [color None c 1]]",
+        "* SORTBY 2 @n DESC LIMIT 1 2": "[4 [n 3] [n 2]]",
+        """* FILTER "@title == 'hat' && @n < 5\"""": "[1 [title hat n 3]]",
+        "shoe LOAD 4 @__key extra AS e": "[1 [__key doc:a e x]]",
+        "sock LOAD *": "[1 [title sock]]",
+        "hat SCORER DOCSCORE ADDSCORES": "[2 [__score 1] [__score 1]]",
+        "hat SCORER TFIDF ADDSCORES LIMIT 0 1 APPLY @__score^0 AS one": "[2 [__score 1.584962500721156 one 1]]",
+    }.items():
+        assert text_of(client(f"FT.AGGREGATE idx {call}")) == reply
+
+
+def test_what_cannot_run_is_refused_by_name(client):
+    for stages, cause in {
+        "APPLY @extra AS x": "'extra' not loaded",
+        "GROUPBY 1 @color SORTBY 1 @n": "'n' not loaded",
+        "APPLY @title+1 AS x": "Could not convert 'red red shoe'",
+        "APPLY matched_terms(1) AS x": "'matched_terms' is not supported",
+        "APPLY 1+ AS x": "Syntax error at offset 2",
+        f"APPLY {'(' * 500}1 AS x": "nested at most",
+        "GROUPBY 0 REDUCE HLL 1 @n": "'HLL' is not supported",
+        "REDUCE COUNT 0": "must follow GROUPBY",
+    }.items():
+        assert cause in client(f"FT.AGGREGATE idx * {stages}")
+
+
+def test_a_cursor_returns_the_rows_of_one_instant_once(client):
+    fill(client)
+    (_, *rows), cursor = client("FT.AGGREGATE idx * LOAD 1 @__key WITHCURSOR COUNT 500")
+    assert (len(rows), client("DEL doc:999 doc:d")) == (500, 2)
+    while cursor:
+        ended = cursor
+        (_, *more), cursor = client(f"FT.CURSOR READ idx {cursor} COUNT 300")
+        rows += more
+    assert len({key for _, key in rows}) == len(rows) == MANY + len(DOCUMENTS)
+    assert client(f"FT.CURSOR READ idx {ended}").startswith("Cursor not found")
+
+
+def test_a_long_list_arrives_whole(client):
+    fill(client)
+    reply = client("FT.AGGREGATE idx * GROUPBY 0 REDUCE TOLIST 1 @n AS all")
+    assert sorted(map(int, reply[1][1])) == list(range(1, MANY + 1))
+
+
+def test_a_lost_cursor_gives_an_error(group):
+    leader, other = group.leader(), group.followers()[0]
+    client = InlineClient(leader)
+    deleted, idle, lost = (
+        client(f"FT.AGGREGATE idx * WITHCURSOR COUNT 1 MAXIDLE {ms}")[1] for ms in (0, 500, 0)
+    )
+    assert client(f"FT.CURSOR DEL idx {deleted}") == b"OK"
+    group.advance(1)
+    for cursor in (deleted, idle):
+        assert client(f"FT.CURSOR READ idx {cursor}").startswith("Cursor not found")
+    assert client(f"FT.CURSOR READ idx {lost}")[1] == lost
+    leader.kill()
+    assert InlineClient(other).until_run(f"FT.CURSOR READ idx {lost}").startswith("Cursor not")
+
+
+def test_an_added_field_finds_old_documents_on_every_node(group):
+    client = InlineClient(group.followers()[0])
+    assert client("FT.ALTER idx SCHEMA ADD extra TAG") == b"OK"
+    assert "Duplicate field" in client("FT.ALTER idx SCHEMA ADD extra TEXT")
+    assert "may not have the name" in client("FT.ALTER idx SCHEMA ADD SORTABLE m TAG")
+    assert group.leader().call("SAVE") == b"OK"
+    for node in group.nodes:
+        node.kill()
+    group.start(*group.nodes)
+    for node in group.nodes:
+        found = InlineClient(node).until_run("FT.SEARCH idx '@extra:{x} shoe' NOCONTENT")
+        assert found == [1, b"doc:a"]
