@@ -1,23 +1,27 @@
 """The commands that describe values: their types, lengths, names and positions."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import Argv, container
 from respkv.errors import CommandError, WrongArity
-from respkv.json.budget import Budget
+from respkv.json.budget import PausingBudget
 from respkv.json.declarations import read_command
 from respkv.json.editing import NO_KEY, TYPE_NAMES, find_document, require_document
 from respkv.json.formatting import as_resp, print_each
-from respkv.json.paths import LEGACY_ROOT, Path, compile_path
+from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path
+from respkv.json.reads import evaluated
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import canonical, parse_json
+from respkv.keyspace.types.document import Document, canonical, parse_json
 from respkv.semantics import JSON_SEMANTICS
 from respkv.wire.reply import PerProtocol, Reply
 
 RESP_BYTES_MAX: Final = 1 << 20  # JSON.RESP converts each value by itself
+
+Values = list[Any] | None  # the distinct matches of a path; None for an absent key
 
 container("JSON.DEBUG", group="json", categories=("json",), since=JSON_SEMANTICS)
 declare_help("JSON.DEBUG", group="json")
@@ -25,7 +29,10 @@ declare_help("JSON.DEBUG", group="json")
 
 @read_command("DEBUG|MEMORY", -3, keys=(2, 2, 1))
 def memory(keyspace: Keyspace, argv: Argv) -> Reply:
-    path, values = _select(keyspace, [argv[0], *argv[2:]])
+    return _inspect(keyspace, [argv[0], *argv[2:]], _sizes)
+
+
+def _sizes(path: Path, values: Values) -> Reply:
     if values is None:
         return 0 if path.is_legacy else []
     return _reply(path, [len(text) for text in print_each(values)])
@@ -33,7 +40,10 @@ def memory(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @read_command("TYPE", -2)
 def type_of(keyspace: Keyspace, argv: Argv) -> Reply:
-    path, values = _select(keyspace, argv)
+    return _inspect(keyspace, argv, _types)
+
+
+def _types(path: Path, values: Values) -> Reply:
     names: Reply = values and [TYPE_NAMES[type(value)] for value in values]
     if path.is_legacy:
         names = names[0] if names else None
@@ -42,7 +52,10 @@ def type_of(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @read_command("RESP", -2)
 def in_resp(keyspace: Keyspace, argv: Argv) -> Reply:
-    path, values = _select(keyspace, argv)
+    return _inspect(keyspace, argv, _converted)
+
+
+def _converted(path: Path, values: Values) -> Reply:
     if values is None:
         return None
     print_each(values, RESP_BYTES_MAX)
@@ -93,16 +106,23 @@ def _is_same(one: Any, other: Any) -> bool:
     return not isinstance(one, list) or all(map(_is_same, one, other))
 
 
-def _select(keyspace: Keyspace, argv: Argv) -> tuple[Path, list[Any] | None]:
-    """Return the optional path, and its distinct matches; None for an absent key."""
+def _inspect(keyspace: Keyspace, argv: Argv, answer: Callable[[Path, Values], Reply]) -> Reply:
+    """Return what `answer` makes of the optional path and its matches."""
     if len(argv) > 3:
         raise WrongArity(argv[0].lower())
     path = compile_path(argv[2]) if len(argv) > 2 else LEGACY_ROOT
     document = find_document(keyspace, argv[1])
     if document is None:
-        return path, None
-    values = list(dict(path.matches(document.holder()[0], Budget())).values())
-    return path, values[:1] if path.is_legacy else values
+        return answer(path, None)
+    return evaluated(document, [path], lambda each: answer(path, _select(path, each)))
+
+
+def _select(path: Path, document: Document) -> list[Any]:
+    budget = PausingBudget()
+    if isinstance(path, QueryPath):
+        budget.allow(document.size)
+    values = list(dict(path.matches(document.holder()[0], budget)).values())
+    return values[:1] if path.is_legacy else values
 
 
 def _reply(path: Path, results: list[Reply]) -> Reply:
@@ -113,7 +133,10 @@ def _reply(path: Path, results: list[Reply]) -> Reply:
 
 def _describe(keyspace: Keyspace, argv: Argv, kind: type, result: Callable[[Any], Reply]) -> Reply:
     """Return the result for each match of one type, and null for the others."""
-    path, values = _select(keyspace, argv)
+    return _inspect(keyspace, argv, partial(_described, kind, result))
+
+
+def _described(kind: type, result: Callable[[Any], Reply], path: Path, values: Values) -> Reply:
     if path.is_legacy and (values is None or (kind is dict and not values)):
         return None
     if values is None:

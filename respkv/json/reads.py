@@ -31,9 +31,14 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
     document = find_document(keyspace, argv[1])
     if document is None:
         return None
+    return evaluated(document, paths, partial(_text_of, paths, layout))
+
+
+def evaluated(document: Document, paths: list[Path], read: Callable[[Document], Reply]) -> Reply:
+    """Return the reply of a read. If it may take long, it gets a copy and runs in steps."""
     if _is_long(document, paths):
-        return _in_steps(partial(_text_of, document.copy(), paths, layout))
-    return _text_of(document, paths, layout)
+        return _in_steps(partial(read, document.copy()))
+    return read(document)
 
 
 def _is_long(document: Document, paths: list[Path]) -> bool:
@@ -46,7 +51,7 @@ def _in_steps(work: Callable[[], Reply]) -> Reply:
     return SteppedReply(in_steps(work), [])
 
 
-def _text_of(document: Document, paths: list[Path], layout: dict[bytes, bytes]) -> bytes:
+def _text_of(paths: list[Path], layout: dict[bytes, bytes], document: Document) -> bytes:
     is_legacy, budget = all([path.is_legacy for path in paths]), PausingBudget()
     texts: dict[bytes, bytes] = {}
     size = 0

@@ -45,6 +45,14 @@ def test_a_comparison_holds_for_any_selected_value(client):
         assert json.loads(client.call("JSON.GET", "doc", f"$[?({test})].id")) == ids, test
 
 
+@pytest.mark.slow
+def test_every_read_can_filter_a_large_document(client):
+    store(client, [{"id": number, "name": "abc"} for number in range(70_000)])
+    assert client("JSON.TYPE doc $[?(@.id==69999)]") == [b"object"]
+    assert client("JSON.STRLEN doc $[?(@.id==69999)].name") == [3]
+    assert "does not exist" in client("JSON.STRLEN doc .[?(@.id<0)]")
+
+
 def test_every_scalar_exists(client):
     store(client, [False, 0, "", None])
     for test in ("@", "count(@)==1", "value(@)==@"):

@@ -81,6 +81,21 @@ def test_stages(client):
         assert text_of(client(f"FT.AGGREGATE idx {call}")) == reply
 
 
+def test_stages_compute_with_json_values_in_every_dialect(client):
+    client("FT.CREATE json ON JSON SCHEMA $.n AS n NUMERIC $.tags AS tags TAG")
+    client("""JSON.SET a $ '{"n":5,"tags":["x","y"]}'""")
+    client("""JSON.SET b $ '{"n":10,"tags":["y"]}'""")
+    each_tag = """LOAD 3 $.tags AS t APPLY "split(@t, ',', '[]\\"')" AS tag GROUPBY 1 @tag"""
+    for dialect in (2, 3):
+        for stages, reply in {
+            "LOAD 1 @n SORTBY 2 @n DESC": "[2 [n 10] [n 5]]",
+            "FILTER @n>4 GROUPBY 0 REDUCE SUM 1 @n AS sum": "[1 [sum 15]]",
+            f"{each_tag} REDUCE COUNT 0 AS c": "[2 [tag x c 1] [tag y c 2]]",
+        }.items():
+            assert text_of(client(f"FT.AGGREGATE json * {stages} DIALECT {dialect}")) == reply
+    assert text_of(client("FT.AGGREGATE json * LOAD 1 @n DIALECT 3")) == "[2 [n [5]] [n [10]]]"
+
+
 def test_what_cannot_run_is_refused_by_name(client):
     for stages, cause in {
         "APPLY @extra AS x": "'extra' not loaded",

@@ -58,6 +58,10 @@ class Aggregation(Query):
                 elif not self.loads_all:
                     raise _unknown(name)
 
+    def reads(self, name: bytes) -> bool:
+        """Return whether a stage reads this field of a document's row."""
+        return name in self._needed
+
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         words: list[bytes]
         match option:

@@ -56,7 +56,9 @@ class Aggregate(Matches):
     def _add(self, copy: "_Copy", label: bytes, name: bytes) -> None:
         schema, index = self._documents.schema, self._documents.fields.get(name)
         self._context.charge(20 * len(copy.ids))
-        wants_all = schema.is_json and self._request.dialect >= 3
+        request = self._request
+        if wants_all := schema.is_json and request.dialect >= 3 and not request.reads(label):
+            copy.as_arrays.add(label)
         if name == KEY:
             keys_of, ids = copy.keys_of, copy.ids
             copy.columns[label] = lambda places: keys_of(ids[places].tolist())
@@ -89,7 +91,8 @@ class _Copy:
         self.identifiers: dict[bytes, tuple[bytes, bool]] = {}  # with: it is a NUMERIC field
         self.paths: dict[bytes, Path] = {}
         self.sources: list[Source | Callable[[], Source]] = []
-        self._loads_all, self._dialect = request.loads_all, request.dialect
+        self.as_arrays: set[bytes] = set()  # the labels that get all values of their path, as JSON
+        self._loads_all = request.loads_all
 
     def chunks(self) -> Chunks:
         size = 0
@@ -130,7 +133,9 @@ class _Copy:
         content, budget = content_of(source) if self.identifiers else source, Budget()
         for label, (identifier, is_numeric) in self.identifiers.items():
             if isinstance(source, bytes):
-                found[label] = self._json_value(self.paths[identifier].values(content, budget))
+                values = self.paths[identifier].values(content, budget)
+                is_array = values and label in self.as_arrays
+                found[label] = print_json(values) if is_array else _first_value(values)
             elif (value := source.get(identifier)) is not None:
                 found[label] = Stored(number_or_nan(value)) if is_numeric else value
         if self._loads_all:
@@ -139,11 +144,9 @@ class _Copy:
         row |= found
         return sum([len(value) for value in found.values() if isinstance(value, bytes)])
 
-    def _json_value(self, values: list[Any]) -> bytes | float | None:
-        if values and self._dialect >= 3:
-            return print_json(values)
-        if not values or values[0] is None:
-            return None
-        text = format_value(values[0])
-        is_number = type(values[0]) is float or (type(values[0]) is int and abs(values[0]) <= 2**53)
-        return Stored(values[0]) if is_number else text
+
+def _first_value(values: list[Any]) -> bytes | float | None:
+    if not values or values[0] is None:
+        return None
+    is_number = type(values[0]) is float or (type(values[0]) is int and abs(values[0]) <= 2**53)
+    return Stored(values[0]) if is_number else format_value(values[0])
