@@ -58,6 +58,7 @@ from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
 from respkv.node.runtime.packer import keep_packing
+from respkv.node.search.saved_indexes import SavedIndexes
 from respkv.node.search.scheduler import SearchScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
 from respkv.replica.admission import PENDING_BYTES_MAX
@@ -139,7 +140,8 @@ class Process:
         self._disk_space = DiskSpace(node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(node)
         self._cache_watch = CacheWatch(storage.budget, time.monotonic, time.thread_time)
-        node.search = SearchScheduler(node)
+        self._saved_indexes = SavedIndexes(self._runtime, self._directory)
+        node.search = SearchScheduler(node, self._saved_indexes)
         self._sentinel = SentinelPort(node)
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
@@ -569,6 +571,7 @@ class Process:
         if self._cluster is not None:
             await self._cluster.close()
         self._runtime.close()
+        self._saved_indexes.begin_stop()
         # Closing the WAL releases the directory lock.
         while self._runtime.blocking_calls:
             await asyncio.sleep(0.001)
@@ -578,4 +581,5 @@ class Process:
             self.node.backups.write(state)
         if self._log_open:
             self._wal.close()
+            self._saved_indexes.save_all()  # last, so that a kill during it costs no write
         logger.info("stopped: everything is synced")

@@ -95,7 +95,10 @@ class LocalIndex:
         self.cursors = cursors
         self.walk: Walk | None = walk
         self.is_building = True
+        self.is_loading = False  # its build waits for `end_loading`
         self.has_failed = False
+        self.is_dropped = False
+        self.changes = 0  # grows before each change of the built index
         self.backlog: dict[bytes, None] = {}
         self.deadlines = DocumentDeadlines()
         self._keyspace = keyspace
@@ -109,6 +112,18 @@ class LocalIndex:
     def add_found(self, keys: list[bytes]) -> None:
         self._found += keys
         self._found_count += len(keys)
+
+    def end_loading(self, saved: "Index | None") -> None:
+        """Let the build begin. With a saved index, it only corrects the documents that differ."""
+        self.is_loading = False
+        if saved is not None and not self.is_dropped:
+            self.index, saved = saved, self.index
+        while saved is not None and saved.free_some():
+            pass
+
+    def is_changing(self) -> bool:
+        """Return whether a change of the index has paused midway."""
+        return self._job is not None
 
     def is_in_long_build(self) -> bool:
         """Return whether only the background task may finish its build."""
@@ -139,6 +154,8 @@ class LocalIndex:
 
     def has_work(self) -> bool:
         """Return whether `advance` can do something now."""
+        if self.is_loading:
+            return False
         if self.is_building:
             return self._job is not None or bool(self._found) or self.walk is None
         return self.backlog_size() > 0
@@ -161,6 +178,7 @@ class LocalIndex:
         """Choose the next change, and return its work."""
         if self.is_building:
             return self._begin_batch()
+        self.changes += 1
         key = self.backlog.popitem()[0] if self.backlog else self.deadlines.first_key()
         source = self._read(key)
         if source is None:
@@ -199,7 +217,7 @@ class LocalIndex:
 
     def _end_build(self) -> None:
         try:
-            self.index.end_build()
+            self.changes += self.index.end_build()
         finally:
             self.is_building = False
 
@@ -210,6 +228,8 @@ class LocalIndex:
 
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
+        self.is_dropped = True
+        self.changes += 1
         if self._job is not None:  # dropped, it would run to its end in one step
             with suppress(Exception):
                 if next(self._job, None) is not None:
@@ -221,7 +241,7 @@ class LocalIndex:
 class Indexer:
     """The indexes of one database. It reads the keyspace, and changes neither it nor its cache.
 
-    `free` gets what is to be freed incrementally.
+    `free` gets what is to be freed incrementally, and `added` each new index.
     """
 
     def __init__(
@@ -230,6 +250,7 @@ class Indexer:
         new: NewIndex,
         new_cursors: Callable[[], Cursors],
         free: Callable[[FreeSome], None],
+        added: Callable[[LocalIndex], None],
     ) -> None:
         self.by_name: dict[bytes, LocalIndex] = {}
         self._keyspace = keyspace
@@ -237,6 +258,7 @@ class Indexer:
         self._new = new
         self._new_cursors = new_cursors
         self._free = free
+        self._added = added
         self._version = 0  # of the definitions
         self._turn = 0
         self._touched: set[bytes] = set()
@@ -288,6 +310,7 @@ class Indexer:
                 self.by_name[name] = LocalIndex(
                     keyspace, index, arguments, walk, self._new_cursors()
                 )
+                self._added(self.by_name[name])
         self._version = definitions.version
 
     def built(self) -> list[LocalIndex]:

@@ -128,7 +128,7 @@ class Machine(Host):
         self._disk_watch = DiskWatch(self.node)
         self._disk_space = DiskSpace(self.node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(self.node)
-        self.node.search = SearchScheduler(self.node)
+        self.node.search = SearchScheduler(self.node, None)
         self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
 
     def _open(self, opening: Steps[Wal]) -> None:

@@ -80,6 +80,12 @@ BUGS = [
         test="tests/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
     ),
     PlantedBug(
+        "search: a saved index keeps deleted documents",
+        "search/index/index.py",
+        [("in unconfirmed & self._documents.ids:", "in unconfirmed & BitMap():")],
+        test="tests/search/test_saved.py::test_a_saved_index_of_other_documents_answers_like_a_new_one",
+    ),
+    PlantedBug(
         "search: a forwarded search has all permissions",
         "replica/apply/forwarded_results.py",
         [("user and flags & AS_USER", "user and flags & SCRIPT")],

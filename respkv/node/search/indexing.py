@@ -8,9 +8,10 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import IndexMemory
 from respkv.node.search.extra import import_index
+from respkv.node.search.saved_indexes import SavedIndexes
 from respkv.replica.runtime import Runtime
 from respkv.search.aggregation.cursors import Cursors
-from respkv.search.indexer import FreeSome, Indexer, NewIndex
+from respkv.search.indexer import FreeSome, Indexer, LocalIndex, NewIndex
 from respkv.steps import Prefetch, Steps
 
 logger = logging.getLogger("respkv")
@@ -19,17 +20,22 @@ logger = logging.getLogger("respkv")
 class Indexing:
     """Owns the node's `Indexer`, which exists only while an index is defined.
 
-    `stepped` is called after each step.
+    `stepped` is called after each step. A node without a real disk has no `saved`.
     """
 
     def __init__(
-        self, runtime: Runtime, keyspace: Callable[[], Keyspace], stepped: Callable[[], None]
+        self,
+        runtime: Runtime,
+        keyspace: Callable[[], Keyspace],
+        stepped: Callable[[], None],
+        saved: SavedIndexes | None,
     ) -> None:
         self.index_class: NewIndex | bytes | None = None  # the result of `import_index`
         self.indexer: Indexer | None = None
         self._runtime = runtime
         self._keyspace = keyspace
         self._stepped = stepped
+        self._saved = saved
         self._is_running = False
 
     def indexer_of(self, keyspace: Keyspace) -> Indexer:
@@ -45,7 +51,11 @@ class Indexing:
             if isinstance(new, bytes):
                 raise CommandError(new)
             indexer = self.indexer = Indexer(
-                keyspace, new, partial(Cursors, self._runtime, self._runtime.rng), self._free
+                keyspace,
+                new,
+                partial(Cursors, self._runtime, self._runtime.rng),
+                self._free,
+                self._added,
             )
         indexer.collect()
         return indexer
@@ -96,6 +106,10 @@ class Indexing:
             self.indexer.close()
             self.indexer = None
             keyspace.local.index_memory = IndexMemory()
+
+    def _added(self, local: LocalIndex) -> None:
+        if self._saved is not None:
+            self._saved.restore(local, self.start)
 
     def _free(self, free_some: FreeSome) -> None:
         self._runtime.run_steps(0 for _ in iter(free_some, False))

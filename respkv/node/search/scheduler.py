@@ -20,6 +20,7 @@ from respkv.node.search.backpressure import Backpressure
 from respkv.node.search.drop import SteppedDrop
 from respkv.node.search.indexing import Indexing
 from respkv.node.search.progress import BuildLog, describe_builds
+from respkv.node.search.saved_indexes import SavedIndexes
 from respkv.search.definitions import (
     DROP_STEP_KEYS,
     IN_CLUSTER_MODE,
@@ -42,8 +43,9 @@ POLLING_MS: Final = 1_000
 class SearchScheduler:
     """Implements `SearchService`."""
 
-    def __init__(self, node: Node) -> None:
-        self.indexing = Indexing(node.runtime, lambda: node.replica.keyspace, self._stepped)
+    def __init__(self, node: Node, saved: SavedIndexes | None) -> None:
+        self._saved = saved
+        self.indexing = Indexing(node.runtime, lambda: node.replica.keyspace, self._stepped, saved)
         self._node = node
         self._backpressure = Backpressure(node)
         self._is_polling = False
@@ -65,6 +67,9 @@ class SearchScheduler:
             local.cursors.expire()
         if not (self._has_been_ready or node.readiness.reason(node.loading)):
             self._has_been_ready = True
+        if self._saved is not None:
+            is_disk_full = bool(node.replica.refusals.all_writes)
+            self._saved.tick(indexer, self._has_been_ready, is_disk_full)
 
     def startup_progress(self) -> str:
         node = self._node

@@ -1,6 +1,9 @@
 """The documents of an index: their keys and IDs, their fields, and those that failed."""
 
+import marshal
+import os
 from collections.abc import Callable
+from hashlib import blake2b
 from typing import Any, Final
 
 import numpy as np
@@ -84,20 +87,23 @@ class Documents:
             if isinstance(index, TextIndex) and "NOINDEX" not in index.field.flags
         ]
         self._digests = Column(memory, np.int64)  # of the sources, to skip those that are unchanged
+        self._secret = os.urandom(16)  # so that nobody can construct equal digests
         self._memory = memory
         self._column_bytes = 9 + sum(index.column_bytes for index in self.fields.values())
 
-    def put(self, key: bytes, source: Source) -> None:
-        digest = hash(source if isinstance(source, bytes) else tuple(source.items()))
+    def put(self, key: bytes, source: Source) -> bool:
+        """Return False if the document is indexed like this already."""
+        hasher = blake2b(marshal.dumps(source, 2), digest_size=8, key=self._secret)
+        digest = int.from_bytes(hasher.digest(), signed=True)
         document = self.keys.find(key)
         if document and self._digests.values.item(document) == digest:
-            return
+            return False
         try:
             parsed = self._parse(source)
         except NotIndexable as error:
             self.remove(key)
             self.failures.add(key, str(error).encode())
-            return
+            return True
         if document:
             self._remove_values(document)
         else:
@@ -113,6 +119,7 @@ class Documents:
                 index.missing.add(document)
             if is_absent:
                 index.absent.add(document)
+        return True
 
     def _parse(self, source: Source) -> list[tuple[FieldIndex[Any], Any, bool, bool]]:
         parsed, content, budget = [], content_of(source), PausingBudget()

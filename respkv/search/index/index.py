@@ -2,6 +2,9 @@
 
 from typing import Final
 
+from pyroaring import BitMap
+
+from respkv.scripts.preemption import checkpoint
 from respkv.search.aggregation.request import Aggregation
 from respkv.search.aggregation.rows import Rows
 from respkv.search.documents import Load, Source
@@ -26,14 +29,25 @@ class Index:
         self._stopwords = stopwords_of(schema)
         self._memory = Memory()
         self._documents = Documents(schema, self._memory)
+        self._unconfirmed: BitMap | None = None  # see `begin_confirming`
+        self._corrected = 0
+
+    def __len__(self) -> int:
+        return len(self._documents.ids)
 
     def put(self, key: bytes, source: Source) -> None:
         """Add or replace a document. One that cannot be indexed is left out, and counted."""
         self._documents.put(key, source)
 
     def put_all(self, documents: list[tuple[bytes, Source]]) -> None:
+        """Put documents during a build."""
         for key, source in documents:
-            self._documents.put(key, source)
+            has_changed = self._documents.put(key, source)
+            if self._unconfirmed is not None:
+                self._unconfirmed.discard(self._documents.keys.find(key))
+                if has_changed:
+                    self._corrected += 1
+                    checkpoint()
 
     def remove(self, key: bytes) -> None:
         """Remove a document, if it is present."""
@@ -54,9 +68,24 @@ class Index:
         for index in self._texts():
             index.begin_batches()
 
-    def end_build(self) -> None:
+    def begin_confirming(self) -> None:
+        """Begin the build of a saved index. `end_build` removes each document that was not put."""
+        documents = self._documents
+        self._unconfirmed, self._corrected = documents.ids.copy(), 0
+        documents.marks.values.fill(False)  # a search may have run while it was saved
+        while documents.failures:
+            documents.failures.discard(documents.failures.example()[0])
+
+    def end_build(self) -> int:
+        """Return in how many documents a saved index has differed."""
         for index in self._texts():
             index.end_batches()
+        unconfirmed, self._unconfirmed = self._unconfirmed or BitMap(), None
+        for document in unconfirmed & self._documents.ids:
+            self.remove(self._documents.keys.strings.get(document))
+            self._corrected += 1
+            checkpoint()
+        return self._corrected
 
     def _texts(self) -> list[TextIndex]:
         return [each for each in self._documents.fields.values() if isinstance(each, TextIndex)]

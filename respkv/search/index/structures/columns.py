@@ -48,23 +48,34 @@ class Column:
 
     def __init__(self, memory: Memory, dtype: DTypeLike) -> None:
         self.values: Array = np.zeros(64, dtype)
+        self._reserved = self.values  # `values` is its beginning
         memory.register([self], 1)
 
     def set(self, position: int, value: float) -> None:
         try:
             self.values[position] = value
         except IndexError:
-            old = self.values
-            if position < _COPIED_ITEMS_MAX:
-                self.values = np.zeros(2 * position, old.dtype)
-            else:
-                self.values = reserve(max(_RESERVED_ITEMS, 2 * position), old.dtype)
-            self.values[: len(old)] = old
+            self._grow(2 * position)
             self.values[position] = value
+
+    def _grow(self, size: int) -> None:
+        old = self.values
+        if size > len(self._reserved):
+            if size < 2 * _COPIED_ITEMS_MAX:
+                self._reserved = np.zeros(size, old.dtype)
+            else:
+                self._reserved = reserve(max(_RESERVED_ITEMS, size), old.dtype)
+            self._reserved[: len(old)] = old
+        self.values = self._reserved[:size]
+
+    def __getstate__(self) -> dict[str, Array]:
+        return {"values": self.values, "_reserved": self.values}
 
 
 class ObjectColumn(Generic[Item]):
     """A growing list in chunks of 256. Chunks that were never written share one list."""
+
+    __slots__ = ("_blank", "_chunks")  # `Generic` would add its type, which cannot be loaded
 
     def __init__(self, memory: Memory, default: Item, chunks_freed_per_step: int = 8) -> None:
         self._blank = [default] * 256
