@@ -17,6 +17,13 @@ from respkv.semantics import JSON_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SEARCH_SE
 
 _COMMAND_RULE: Final = re.compile(rb"(?:^|\s)\(?[+-]([^\s)]+)")
 _NEWER_CATEGORIES: Final = {"json": JSON_SEMANTICS, "search": SEARCH_SEMANTICS}
+# Release 0.4.0 stores `-@search` as a list of its own commands. So each later search command
+# is granted by a category only together with the older command that it extends.
+_EXTENDED: Final = {
+    b"FT.AGGREGATE": b"FT.SEARCH",
+    b"FT.CURSOR": b"FT.SEARCH",
+    b"FT.ALTER": b"FT.CREATE",
+}
 
 
 @cache
@@ -43,7 +50,7 @@ def granted_only_by_name(allowed: set[bytes]) -> set[bytes]:
         name
         for name, peers in _older_peers().items()
         if peers and 2 * len(peers & allowed) <= len(peers)
-    }
+    } | {name for name, older in _EXTENDED.items() if older not in allowed}
 
 
 def without_newer_commands(rules: bytes, semantics: int) -> bytes:

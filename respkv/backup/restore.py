@@ -7,7 +7,7 @@ target from one with other data, and lets the same command continue with the sam
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 
 from respkv.acl.newer_commands import without_newer_commands
@@ -43,9 +43,9 @@ from respkv.remote.capacity import (
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
-from respkv.remote.refusals import code_of
+from respkv.remote.refusals import code_of, is_missing_feature
 from respkv.remote.router import Router
-from respkv.semantics import JSON_SEMANTICS
+from respkv.semantics import AGGREGATE_SEMANTICS, JSON_SEMANTICS
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
@@ -420,7 +420,17 @@ class Restore:
         rules = literal_rules(stored)
         if self._missing_types:  # such a target refuses rules about JSON and search
             rules = without_newer_commands(rules, JSON_SEMANTICS - 1)
+        elif self._lacks_aggregation:
+            rules = without_newer_commands(rules, AGGREGATE_SEMANTICS - 1)
         return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
+
+    @cached_property
+    def _lacks_aggregation(self) -> bool:
+        try:
+            self._router.call(b"FT.CURSOR", b"READ", PROBED_KEY, b"0")
+        except Refused as refusal:
+            return is_missing_feature(refusal)
+        return False
 
 
 def _text(name: bytes) -> str:

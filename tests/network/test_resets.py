@@ -105,7 +105,7 @@ def test_bootstrap_retries_when_a_peer_resets_the_connection(tmp_path: Path, tur
         config.set("cluster-peers", f"127.0.0.1:{listener.getsockname()[1]}", "the test")
         node = Bootstrapper(Membership(RealFileSystem(), str(tmp_path)), config)
         bootstrapping = asyncio.create_task(
-            run_bootstrap(node, config, PeerTls(), Readiness(Alarms()))
+            run_bootstrap(node, config, PeerTls(), Readiness(Alarms(), str))
         )
         dying = asyncio.create_task(die_twice(listener))
         ended, _ = await asyncio.wait(

@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.acl.user import user_of
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.search.test_consistency import MANY, fill
@@ -101,3 +102,15 @@ def test_monitor_hides_the_queries_of_others(group):
     assert InlineClient(group.leader())(SEARCH)[0] == 1
     lines = iter(monitor.reply, None)
     assert next(line for line in lines if b"FT.SEARCH" in line).endswith(b'"(redacted)"')
+
+
+def test_rules_that_an_earlier_release_stored_grant_no_new_kind_of_access():
+    new = {b"FT.AGGREGATE", b"FT.CURSOR", b"FT.ALTER"}
+    for stored, granted in {
+        b"-@all +@write +@read": new,
+        b"-@all +@write +@read -ft.create": new - {b"FT.ALTER"},
+        b"+@all -ft.create -ft.dropindex -ft._list -respkv.indexes -ft.search -ft.info": set(),
+        b"+@all -ft.create -ft.search +ft.aggregate": {b"FT.AGGREGATE"},
+    }.items():
+        user = user_of(stored)
+        assert user.root.commands & new == user_of(user.describe()).root.commands & new == granted
