@@ -19,6 +19,9 @@ pytestmark = pytest.mark.ecosystem
 def test_a_library_finds_what_it_stored(request, tmp_path, library):
     """One process checks both servers, because importing the library takes most of the time."""
     servers = [empty_server(request, kind) for kind in ("one node", "a follower")]
+    if library == "haystack":  # GLIDE connects only to a master
+        assert servers[1].ask(b"CONFIG SET report-role master") == b"+OK\r\n"
+        request.addfinalizer(lambda: servers[1].ask(b"CONFIG SET report-role actual"))
     urls = [f"redis://127.0.0.1:{server.port}" for server in servers]
     assert run_program(f"use_{library}", *urls, MEM0_DIR=str(tmp_path)).returncode == 0
 
