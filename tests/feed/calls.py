@@ -13,7 +13,7 @@ WRITES = {
     for command in container.subcommands.values() or [container]
     if command.flags & (WRITE | CONNECTION | INTERNAL | SCRIPT) == WRITE
     and command.group != "scripting"
-    and command.name != b"FT.CREATE"
+    and command.name not in (b"FT.CREATE", b"FT.ALTER")
 }
 # Changes that generated arguments rarely make; @ is the prefix of the keys.
 _RARE = """

@@ -17,7 +17,7 @@ from tests.feed.calls import WRITES, Calls
 
 
 def stored(keyspace):
-    """Return every value and deadline. That a consumer was seen, without a delivery, is no change."""
+    """Return every value and deadline, without the statistics whose changes cause no events."""
     found = {}
     for db, database in enumerate(keyspace.databases):
         for key, original, deadline_ms in database.iter_items():
@@ -25,6 +25,8 @@ def stored(keyspace):
             for group in value.groups.values() if isinstance(value, Stream) else ():
                 for consumer in group.consumers.values():
                     consumer.seen_ms = 0
+            if isinstance(value, Stream) and value.producers is not None:
+                value.producers.duplicates = 0
             found[db, key] = payload_of(neutral_of(value)), deadline_ms
     return found
 
