@@ -9,8 +9,8 @@ from random import Random
 import pytest
 from xxhash import xxh3_128
 
+from respkv.node.search import index_file
 from respkv.node.search.saved_indexes import DOCUMENTS_MIN
-from respkv.search.index import saved
 from respkv.search.index.index import Index
 from respkv.search.index.structures.columns import Column, Memory
 from respkv.search.schema import parse_schema
@@ -30,11 +30,11 @@ def test_a_saved_index_of_other_documents_answers_like_a_new_one(tmp_path):
     documents = {b"k%d" % number: random_document(rng) for number in range(300)}
     old.put_all(list(documents.items()))
     with open(tmp_path / "file", "wb") as file:
-        saved.save(old, file, False, lambda: True)
+        index_file.save(old, file, False, lambda: True)
     documents |= {b"k%d" % rng.randrange(400): random_document(rng) for _ in range(150)}
     documents = dict(rng.sample(list(documents.items()), 250))
     with open(tmp_path / "file", "rb") as file:
-        restored = saved.load(file)
+        restored = index_file.load(file)
     for index in (restored, new):
         index.put_all(list(documents.items()))
         index.end_build()
@@ -56,15 +56,15 @@ def test_a_column_grows_beyond_its_copies_also_after_a_load():
 
 
 def test_a_save_that_a_change_overtakes_is_abandoned():
-    with pytest.raises(saved.Abandoned):
-        saved.save(new_index(), io.BytesIO(), False, lambda: False)
+    with pytest.raises(index_file.Abandoned):
+        index_file.save(new_index(), io.BytesIO(), False, lambda: False)
 
 
 def test_a_file_can_name_no_other_code(tmp_path):
     content = pickle.dumps(os.getcwd)
     (tmp_path / "file").write_bytes(content + xxh3_128(content).digest())
     with open(tmp_path / "file", "rb") as file, pytest.raises(pickle.UnpicklingError):
-        saved.load(file)
+        index_file.load(file)
 
 
 @pytest.mark.slow

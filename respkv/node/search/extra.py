@@ -17,7 +17,7 @@ def import_index() -> NewIndex | bytes:
     usual = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_SECONDS)
     try:
-        from respkv.search.index import saved  # noqa: F401 - so that no later use waits for it
+        from respkv.node.search import index_file  # noqa: F401 - so that no later use waits for it
         from respkv.search.index.index import Index
     except Exception as error:  # numpy raises RuntimeError on a processor that it does not support
         cause = str(error).strip().partition("\n")[0]

@@ -52,7 +52,7 @@ class SavedIndexes:
 
     def restore(self, local: LocalIndex, then: Callable[[], None]) -> None:
         """Let a new index start from its file, if there is one; call `then` once it can go on."""
-        from respkv.search.index.saved import fingerprint
+        from respkv.node.search.index_file import fingerprint
 
         state = self._states[local] = _State(
             PREFIX + fingerprint(local.index.name, local.arguments)
@@ -71,7 +71,7 @@ class SavedIndexes:
         self._runtime.run_blocking(partial(self._load, state.file_name, loaded), adopt)
 
     def _load(self, name: str, loaded: "list[Index]") -> None:
-        from respkv.search.index.saved import load
+        from respkv.node.search.index_file import load
 
         try:
             with open(os.path.join(self._directory, name), "rb") as file:
@@ -114,7 +114,7 @@ class SavedIndexes:
                 os.remove(os.path.join(self._directory, name))
 
     def _save(self, local: LocalIndex, state: _State, changes: int, syncs: bool) -> None:
-        from respkv.search.index.saved import Abandoned, save
+        from respkv.node.search.index_file import Abandoned, save
 
         def is_wanted() -> bool:
             return local.changes == changes and time.monotonic() < self._deadline

@@ -1,7 +1,6 @@
 """The documents of an index: their keys and IDs, their fields, and those that failed."""
 
 import marshal
-import os
 from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any, Final
@@ -87,7 +86,7 @@ class Documents:
             if isinstance(index, TextIndex) and "NOINDEX" not in index.field.flags
         ]
         self._digests = Column(memory, np.int64)  # of the sources, to skip those that are unchanged
-        self._secret = os.urandom(16)  # so that nobody can construct equal digests
+        self._secret = b"%d" % hash(b"digest")  # differs by process, against constructed collisions
         self._memory = memory
         self._column_bytes = 9 + sum(index.column_bytes for index in self.fields.values())
 

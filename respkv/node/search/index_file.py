@@ -1,6 +1,6 @@
 """Writes an index to a file, and reads it back. Both take long, and belong on a thread.
 
-The file is a pickle, followed by its checksum. It is only a cache: see "Saved indexes" in DESIGN.md.
+The file is a pickle, followed by its checksum. It is only a cache: see search/DESIGN.md.
 """
 
 import os
