@@ -121,6 +121,9 @@ MODULE_CALLS: Final = """
     JSON.GET j
     JSON.MGET j j2 $.s
     FT.INFO i
+    FT.AGGREGATE i * GROUPBY 1 @s REDUCE SUM 1 @n AS sum
+    FT.CURSOR READ i 1
+    FT.ALTER i SCHEMA ADD $.t AS t TAG
     FT._LIST
     RESPKV.INDEXES
     FT.DROPINDEX i DD
@@ -162,6 +165,7 @@ CLUSTER_CALLS: Final = """
 """
 
 REFUSALS: Final = (
+    b"Cursor not found",  # its IDs are random, so no fixed call can name one
     *(b" is not supported: ", b"only 2 nodes would remain for a replication factor of 3"),
     b"modules are not supported",
     *(b"FAILOVER requires connected replicas", b"a Redis replica cannot follow this server"),
