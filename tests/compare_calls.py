@@ -247,10 +247,10 @@ def other_calls(one: Build, other: Build) -> Compared:
 
 
 def rewrite(build: Build) -> bytes:
-    """Return the reply to BGREWRITEAOF, once any earlier snapshot is done."""
+    """Return the reply to BGREWRITEAOF; whether it has to wait for a checkpoint is chance."""
     while b"in progress" in (reply := build.server.call([b"BGREWRITEAOF"])):
         time.sleep(0.05)
-    return reply
+    return reply.replace(b"scheduled", b"started")
 
 
 def monitor(build: Build) -> bytes:
