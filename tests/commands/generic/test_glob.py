@@ -11,13 +11,10 @@ LONG = 8_000
 
 
 def seconds(pattern: bytes, text: bytes) -> float:
-    """Return the time of one match, best of five."""
-    best = float("inf")
-    for _ in range(5):
-        began = time.process_time()
-        matcher(pattern)(text)
-        best = min(best, time.process_time() - began)
-    return best
+    """Return the CPU time of one match."""
+    began = time.thread_time()
+    matcher(pattern)(text)
+    return time.thread_time() - began
 
 
 @pytest.mark.parametrize(
@@ -26,11 +23,14 @@ def seconds(pattern: bytes, text: bytes) -> float:
 )
 def test_match_time_is_linear_in_pattern_and_string_length(pattern: bytes) -> None:
     """A matcher that tries every offset takes 16 times as long for 4 times the length."""
-    times = [
-        seconds(pattern.replace(b"%b", b"a" * length), b"a" * 2 * length + b"c")
+    cases = [
+        (pattern.replace(b"%b", b"a" * length), b"a" * 2 * length + b"c")
         for length in (LONG, 4 * LONG - 100)
     ]
-    assert times[1] < 10 * times[0] + 0.001
+    # The two alternate, so that a slow phase of the machine affects both.
+    rounds = [[seconds(*case) for case in cases] for _ in range(7)]
+    short, long = map(min, zip(*rounds, strict=True))
+    assert long < 10 * short + 0.001
 
 
 @pytest.mark.parametrize("item", [b"?", b"[ab]", b"[^b]"])
