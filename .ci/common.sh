@@ -16,7 +16,7 @@ export python=.venv/bin/python
 step() {
     local TIMEFORMAT="--- %0R s (CPU: %0U s user, %0S s system): $1"
     printf '\n=== %s\n' "$1"
-    time timeout --kill-after=30 3600 "${@:2}" || on_failure "$1"
+    time timeout --kill-after=30 7200 "${@:2}" || on_failure "$1"
 }
 
 # on_failure TITLE: a script that continues after a failed step redefines this.
