@@ -41,7 +41,7 @@ NewIndex = Callable[[bytes, Schema], "Index"]
 FreeSome = Callable[[], bool]
 
 
-def _size_of(source: Source) -> int:
+def _text_bytes(source: Source) -> int:
     return len(source) if isinstance(source, bytes) else sum(map(len, source.values()))
 
 
@@ -185,7 +185,7 @@ class LocalIndex:
             self._job = in_steps(partial(self.index.remove, key))
             return 0
         self._job = in_steps(partial(self.index.put, key, source))
-        return _size_of(source)
+        return _text_bytes(source)
 
     def _begin_batch(self) -> int:
         if not self._found:
@@ -197,7 +197,7 @@ class LocalIndex:
             work += 4 * KEY_WORK  # a build saves on words, and little on keys
             if (source := self._read(key)) is not None:
                 documents.append((key, source))
-                work += _size_of(source)
+                work += _text_bytes(source)
         self._job = in_steps(partial(self.index.put_all, documents))
         return work // BUILD_SPEEDUP
 
