@@ -27,6 +27,8 @@ _RARE = """
     RENAMENX @f @renamed; MOVE @z 1; COPY @m @m DB 1 REPLACE; DELIFEQ @n 12; XGROUP DELCONSUMER @x g c
     GEORADIUS @geo 15 37 200 km STORE @other; GEORADIUSBYMEMBER @geo a 200 km STORE @other
     FT.CREATE i PREFIX 1 @h SCHEMA a TAG; FT.DROPINDEX i DD
+    JSON.STRAPPEND @j $..* "x"; JSON.NUMINCRBY @j $..* 1; JSON.NUMMULTBY @j $..* 2
+    JSON.NUMPOWBY @j $..* 2
 """
 
 

@@ -141,6 +141,7 @@ def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
 
 @pytest.mark.slow
 def test_a_search_waits_while_many_documents_expire(group):
+    group.use_default_page_limits()
     client = InlineClient(group.followers()[0])
     script = (
         "for n = 1, 3500 do redis.call('HSETEX', 'doc:' .. n, 'EX', 9, 'FIELDS', 1, 'n', n) end"
