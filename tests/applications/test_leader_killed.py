@@ -26,6 +26,8 @@ pytestmark = pytest.mark.ecosystem
 JAVASCRIPT = Path(__file__).parent / "javascript"
 COUNT = 100
 BULLMQ = ("node", str(JAVASCRIPT / "bullmq_jobs.mjs"))
+MESSENGER = ("php", str(Path(__file__).parent / "programs" / "messenger_jobs.php"))
+SIDEKIQ_JOBS = str(Path(__file__).parent / "programs" / "sidekiq_jobs.rb")
 
 
 @pytest.fixture(scope="module")
@@ -71,6 +73,15 @@ def put_in_bullmq(url: str, texts: Iterable[str]) -> None:
     subprocess.run([*BULLMQ, url, *texts], check=True, timeout=WAIT_TIMEOUT_SECONDS)
 
 
+def put_in_messenger(url: str, texts: Iterable[str]) -> None:
+    subprocess.run([*MESSENGER, url, *texts], check=True, timeout=WAIT_TIMEOUT_SECONDS)
+
+
+def put_in_sidekiq(url: str, texts: Iterable[str]) -> None:
+    command, environment = ["ruby", SIDEKIQ_JOBS, *texts], os.environ | {"REDIS_URL": url}
+    subprocess.run(command, env=environment, check=True, timeout=WAIT_TIMEOUT_SECONDS)
+
+
 def python(*arguments: str) -> tuple[str, ...]:
     return sys.executable, "-m", *arguments
 
@@ -89,6 +100,8 @@ DRAMATIQ = ("dramatiq", "tests.applications.programs.dramatiq_jobs:broker", "--p
         pytest.param(huey_jobs.put, python(*HUEY), id="huey"),
         pytest.param(dramatiq_jobs.put, python(*DRAMATIQ), id="dramatiq"),
         pytest.param(put_in_bullmq, (*BULLMQ, "URL", "work"), id="BullMQ"),
+        pytest.param(put_in_sidekiq, ("sidekiq", "--require", SIDEKIQ_JOBS), id="Sidekiq"),
+        pytest.param(put_in_messenger, (*MESSENGER, "URL", "work"), id="Symfony Messenger"),
     ],
 )
 def test_every_job_is_done_once(
@@ -133,7 +146,7 @@ def check_queue(
     with redis.Redis(port=producer_node.port, decode_responses=True) as client:
         # Enqueue before the worker starts: a script interrupted by the kill would get TRYAGAIN.
         put(url_of(producer_node), before)
-        with running(command, log, RESPKV_TEST_URL=url, **environment):
+        with running(command, log, RESPKV_TEST_URL=url, REDIS_URL=url, **environment):
             leader.process.wait(WAIT_TIMEOUT_SECONDS)
             put(url_of(producer_node), after)
             wait_until(lambda: client.llen("notes") >= len(before + after), log.read_text)

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+from glob import glob
 
 from tests.applications.search.packages import install_search_libraries, installed
 from tests.backup.store.seaweedfs import MISSING, find_weed
@@ -15,7 +16,7 @@ from tests.harness.reference_programs import (
 from tests.manual.generated import ROOT
 from tests.migration.sources import REDIS_6, program_of
 
-DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
+DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package that has it
     "reference": {"openssl": "openssl"},
     "system": {"openssl": "openssl", "ip": "iproute2", "curl": "curl"},
     "ecosystem": {
@@ -25,6 +26,10 @@ DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
         "chromium": "chromium",
         "nginx": "nginx",
         "prometheus-redis-exporter": "prometheus-redis-exporter",
+        "sidekiq": "ruby-sidekiq",
+        "php": "php-cli",
+        "/usr/lib/php/*/redis.so": "php-redis",
+        "/usr/share/php/Symfony/Component/Messenger/Bridge/Redis": "php-symfony-redis-messenger",
     },
 }
 
@@ -35,9 +40,8 @@ def fetch_for(tier: str) -> None:
     Raises:
         SystemExit: something cannot be installed; the text says what to do.
     """
-    path = os.pathsep.join([os.environ["PATH"], "/usr/sbin", "/sbin"])
     needed = DEBIAN_PACKAGES.get(tier, {})
-    missing = [package for name, package in needed.items() if not shutil.which(name, path=path)]
+    missing = [package for name, package in needed.items() if not _is_installed(name)]
     if missing:
         _install(missing)
     if tier == "system":
@@ -51,6 +55,11 @@ def fetch_for(tier: str) -> None:
             _run("npm", "ci", "--prefix", str(ROOT / folder), "--no-audit", "--no-fund")
         install_search_libraries()
         installed(ROOT / "tests/retries/requirements-monitoring.txt")
+
+
+def _is_installed(name: str) -> bool:
+    path = os.pathsep.join([os.environ["PATH"], "/usr/sbin", "/sbin"])
+    return bool(glob(name) if os.path.isabs(name) else shutil.which(name, path=path))
 
 
 def _fetch_newer_references() -> None:
