@@ -27,6 +27,18 @@ def test_a_text_of_many_distinct_words_is_found(tmp_path):
             assert client.call("FT.SEARCH", "idx", query, "NOCONTENT") == [1, b"log"]
 
 
+def test_a_search_waits_for_a_few_large_documents_that_have_left_the_cache(tmp_path):
+    document = json.dumps({"id": "a", "state": "x" * 1_000_000})
+    writes = [["JSON.SET", f"step:{n}", "$", document] for n in range(12)]
+    with (
+        ServerProcess(tmp_path, "--cache-memory", "16kb") as server,
+        InlineClient(server) as client,
+    ):
+        assert client.pipeline("FT.CREATE idx ON JSON SCHEMA $.id AS id TAG", COUNT) == [b"OK", [0]]
+        client.pipeline("MULTI", *writes, "EXEC")
+        assert client(COUNT) == [12]
+
+
 @pytest.mark.slow
 def test_small_fields_of_large_documents_are_returned_and_a_transaction_finds_them(client):
     assert client("FT.CREATE idx ON JSON SCHEMA $.id AS id TAG") == b"OK"
