@@ -45,9 +45,13 @@ def wait_for_save(node: LocalNode) -> None:
     wait_until(lambda: b"rdb_bgsave_in_progress:0" in node.call("INFO", "persistence"))
 
 
+def stored_topology(node):
+    return Topology.decode(json.loads(node.membership_file())["register"])
+
+
 def replica_holders(node):
     """Return the ids of each Raft group's voters."""
-    topology = Topology.decode(json.loads(node.membership_file())["register"])
+    topology = stored_topology(node)
     return [
         {topology.members[number].member.node_id for number in placement.voters}
         for placement in topology.placements.values()

@@ -2,9 +2,10 @@
 
 python -m tests features-together [--cluster] [--rounds 30] [--seed N]
 
-Retries, the feed, `backup follow`, JSON, a tiny cache, maxmemory, TLS and a restricted user are on.
-Replicated mode adds search; cluster mode adds splits and a repair. Each increment must count once,
-and have one event. The run also fails if it was too short to exercise a feature.
+Retries, the feed, `backup follow`, JSON, paged collections, a tiny cache, maxmemory, TLS and a
+restricted user are on. Replicated mode adds searches and aggregations; cluster mode adds splits,
+random moves and a repair. Each increment must count once, and have one event. The run also fails if
+it was too short to exercise a feature.
 
 A seed fixes the commands and the faults, but not how the processes are scheduled.
 """
@@ -29,10 +30,12 @@ from tests.harness.cluster import ReplicatedCluster
 from tests.harness.local_cluster import LocalNode
 from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import wait_until
+from tests.processes.features_together.moves import Operator
+from tests.processes.features_together.paged import COLLECTIONS
 from tests.processes.features_together.writer import CREATE_INDEX, CREATE_USER, Writer
 from tests.processes.leader_kills.loop import ROUND_SECONDS_MAX, begin_bursts
 
-WRITERS = 4
+WRITERS = len(COLLECTIONS)
 FIRST_PARTITIONS, PARTITIONS_MAX = 2, 8
 OPTIONS = "--cache-memory 16kb --snapshot-log-bytes 256kb --maxmemory-policy volatile-lru".split()
 # Fields of INFO that must be above zero on some node at some time.
@@ -43,14 +46,12 @@ class TlsReplicated(TlsCluster, ReplicatedCluster[LocalNode]):
     """The same nodes in replicated mode."""
 
 
-def new_cluster(directory: Path, is_cluster: bool, rounds: int) -> TlsCluster:
+def new_cluster(directory: Path, is_cluster: bool) -> TlsCluster:
     kind, count = (TlsCluster, 4) if is_cluster else (TlsReplicated, 3)
     cluster = kind(directory / "nodes", Authority(directory), count=count, default_timeout=True)
     mode = f"--cluster-partitions {FIRST_PARTITIONS}" if is_cluster else "--cluster-enabled no"
-    # Empty partitions and the events of the feed cannot be evicted.
-    limit = KEYSPACE_BYTES * (PARTITIONS_MAX if is_cluster else 1) + 100_000 * (rounds + 3)
     for node in cluster.nodes:
-        node.options += (*OPTIONS, *mode.split(), "--maxmemory", str(limit))
+        node.options += (*OPTIONS, *mode.split())
     return cluster
 
 
@@ -63,7 +64,7 @@ class Run:
         self._highest: Counter[str] = Counter()
         self._partitions = FIRST_PARTITIONS
         enter = stack.enter_context
-        self._cluster = cluster = enter(new_cluster(directory, options.cluster, options.rounds))
+        self._cluster = cluster = enter(new_cluster(directory, options.cluster))
         first = cluster.nodes[0]
         for line in [CREATE_USER] if options.cluster else [CREATE_USER, CREATE_INDEX]:
             assert first.call(*line.split()) == b"OK"
@@ -78,9 +79,23 @@ class Run:
             for number in range(WRITERS)
         ]
         self._pool = enter(ThreadPoolExecutor(WRITERS))
+        self._operator = Operator(cluster, PARTITIONS_MAX, self._rng)
+        self._limit = self._fill(options.rounds)
+        self._configure("maxmemory", self._limit)
         self._writers[0].burst(lambda: None)
         self._tail.wait(lambda: events_in(self._tail))
         self._export.wait(lambda: Deployment(self._mirror).call("DBSIZE"))
+
+    def _fill(self, rounds: int) -> str:
+        """Create the collections, and return a `maxmemory` with room for all that is not evicted."""
+        limit = KEYSPACE_BYTES * (PARTITIONS_MAX if self._is_cluster else 1) + 100_000 * (
+            rounds + 3
+        )
+        for number, writer in enumerate(self._writers):
+            writer.create_collection()
+            usage = (b"MEMORY", b"USAGE", b"app:collection:%d" % number)
+            limit += self._cluster.at_leader(*usage, key_at=2)
+        return str(limit)
 
     def _tool(self, *words: str) -> Process:
         tool = self._stack.enter_context(Process(self._directory / f"{words[0]}.log"))
@@ -90,15 +105,22 @@ class Run:
         )
 
     def play(self, fault: str) -> None:
-        """Inject a fault during a burst of writes, and in cluster mode during a split."""
+        """Inject a fault during a burst of writes, and in cluster mode during a split or a move."""
         cluster, rng = self._cluster, self._rng
         victim = rng.choice(cluster.running())
         if rng.random() < 0.7:
             key = b"%d" % rng.getrandbits(16)
             victim = cluster.leader_of(key) if self._is_cluster else cluster.leader()
         witness = rng.choice([node for node in cluster.running() if node is not victim])
+        may_split = self._is_cluster and self._partitions < PARTITIONS_MAX
+        may_move = self._is_cluster and not may_split and cluster.running() == cluster.nodes
+        is_moving = may_move and fault != "repair" and rng.random() < 0.5
+        if is_moving or fault == "repair":  # a move waits for room below maxmemory
+            self._configure("maxmemory", "1gb")
         bursts = begin_bursts(self._pool, self._writers)
-        if self._is_cluster and self._partitions < PARTITIONS_MAX:
+        if is_moving:
+            self._operator.begin(witness)
+        elif may_split:
             self._partitions *= 2
             reply = witness.call("RESPKV.MEMBERS", "PARTITIONS", str(self._partitions))
             assert not isinstance(reply, Exception), reply
@@ -110,23 +132,26 @@ class Run:
             victim.pause()
             time.sleep(rng.uniform(1.5, 4))
             victim.resume()
-        else:  # a repair waits for room below maxmemory
-            _, limit = witness.call("CONFIG", "GET", "maxmemory")
-            self._configure("cluster-repair-after", "1", "maxmemory", "1gb")
+        else:
+            self._configure("cluster-repair-after", "1")
             kill_and_await_repair(victim, witness)
-            self._configure("cluster-repair-after", "0", "maxmemory", limit)
+            self._configure("cluster-repair-after", "0")
         for burst in bursts:
             burst.result(ROUND_SECONDS_MAX)
+        if is_moving:
+            self._operator.end(witness)
         if self._is_cluster:
             status = ("cluster", "partitions", "--port", witness.port)
             wait_until(lambda: succeed(*status)["partitions"] == self._partitions, witness.log_text)
         cluster.wait_settled()
+        self._configure("maxmemory", self._limit)
         for fields in [node.info("everything") for node in cluster.running()]:
             self._highest |= Counter({name: int(fields[name]) for name in EXERCISED})
 
     def _configure(self, *settings: str) -> None:
-        for node in self._cluster.running():
-            assert node.call("CONFIG", "SET", *settings) == b"OK"
+        """Set an option of all nodes. Just after a fault, that can fail with TRYAGAIN."""
+        node = self._cluster.running()[0]
+        wait_until(lambda: node.call("CONFIG", "SET", *settings) == b"OK", node.log_text)
 
     def verify(self) -> list[str]:
         """Assert the final state, and return the lines of the report."""
@@ -152,6 +177,9 @@ class Run:
         assert Deployment(restored).call("ACL", "LIST") == source.call("ACL", "LIST")
         assert self._cluster.errors_logged() == []
         assert set(self._highest) == set(EXERCISED), f"add rounds: only {self._highest} occurred"
+        if self._is_cluster:
+            assert self._operator.accepted.total(), "add rounds: no replica has moved"
+            lines.append(f"accepted commands of the operator: {dict(self._operator.accepted)}")
         return [*lines, f"highest on one node: {dict(self._highest)}"]
 
 
@@ -162,8 +190,9 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
     options = parser.parse_args()
     faults = [("kill", "freeze")[number % 2] for number in range(options.rounds)]
-    faults += ["repair"] * options.cluster
     random.Random(options.seed).shuffle(faults)
+    if options.cluster:  # late, because the three nodes that remain allow no other moves
+        faults.insert(len(faults) * 4 // 5, "repair")
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         together = Run(Path(directory), options, stack)
         for number, fault in enumerate(faults, 1):

@@ -12,6 +12,7 @@ import redis
 import respkv
 from tests.cluster.tls import TlsCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.processes.features_together.paged import COLLECTIONS, Call
 
 CREATE_USER = "ACL SETUSER app on >secret ~app:* +@all -@admin -@dangerous"
 CREATE_INDEX = "FT.CREATE counts ON JSON PREFIX 1 app: SCHEMA $.key AS key TAG $.n AS n NUMERIC"
@@ -22,7 +23,7 @@ _IN_SCRIPT = "return redis.call(unpack(ARGV))"
 
 
 class Writer:
-    """Owns some strings and documents, so the reply to increment N of a key must be N."""
+    """Owns strings, documents and a paged collection, so the reply to increment N of a key must be N."""
 
     def __init__(self, cluster: TlsCluster, number: int, seed: int, is_cluster: bool) -> None:
         self.acknowledged: Counter[str] = Counter()
@@ -31,6 +32,7 @@ class Writer:
         self._is_cluster = is_cluster
         self._strings = [f"app:string:{number}:{each}" for each in range(KEYS)]
         self._documents = [f"app:document:{number}:{each}" for each in range(KEYS)]
+        self._collection_key, self._collection = f"app:collection:{number}", COLLECTIONS[number]
         addresses = [f"127.0.0.1:{port}" for port in cluster.tls_ports.values()]
         self._client = respkv.connect(
             "rediss://app:secret@" + ",".join(addresses[number:] + addresses[:number]),
@@ -42,6 +44,10 @@ class Writer:
             ssl_keyfile=cluster.client.key,
         )
 
+    def create_collection(self) -> None:
+        self._expect(self._collection.create)
+        self.acknowledged[self._collection_key] = 1
+
     def burst(self, under_way: Callable[[], None]) -> None:
         rng = self._rng
         for call in range(CALLS):
@@ -50,6 +56,12 @@ class Writer:
             self._increment(key := rng.choice(self._strings + self._documents))
             if key in self._documents and not self._is_cluster:
                 self._search(key)
+                self._aggregate()
+            if call % 4 == 0:
+                self._expect(
+                    self._collection.increment(self.acknowledged[self._collection_key] + 1)
+                )
+                self.acknowledged[self._collection_key] += 1
             self._call("SETEX", f"app:{rng.getrandbits(60)}", 86_400, rng.randbytes(FILLER_BYTES))
         # After a lost connection, the client reports the refusal as an unknown outcome.
         with pytest.raises(redis.RedisError, match="no permissions to access"):
@@ -57,8 +69,11 @@ class Writer:
 
     def verify(self) -> str:
         for key, count in self.acknowledged.items():
-            read = ("GET", key) if key in self._strings else ("JSON.GET", key, ".n")
-            assert int(self._call(*read)) == count, f"{key} is not {count}"
+            if key == self._collection_key:
+                self._expect(self._collection.read(count))
+            else:
+                read = ("GET", key) if key in self._strings else ("JSON.GET", key, ".n")
+                assert int(self._call(*read)) == count, f"{key} is not {count}"
         return f"{self.acknowledged.total():,} increments and {self.searches:,} searches"
 
     def close(self) -> None:
@@ -83,6 +98,19 @@ class Writer:
         found = self._call("FT.SEARCH", "counts", query, "NOCONTENT", "DIALECT", 2)
         assert found == [1, key.encode()], f"{query} found {found}"
         self.searches += 1
+
+    def _aggregate(self) -> None:
+        query = "@key:{" + "|".join([f'"{key}"' for key in self._documents]) + "}"
+        stages = "GROUPBY 0 REDUCE SUM 1 @n AS total DIALECT 2".split()
+        found = self._call("FT.AGGREGATE", "counts", query, *stages)
+        total = sum([self.acknowledged[key] for key in self._documents])
+        assert found == [1, [b"total", b"%d" % total]], f"the sum is {total}, not {found}"
+        self.searches += 1
+
+    def _expect(self, call: Call) -> None:
+        (name, *arguments), expected = call
+        reply = self._call(name, self._collection_key, *arguments)
+        assert reply == expected, f"{name} returned {reply!r}, not {expected!r}"
 
     def _call(self, *argv: Any) -> Any:
         """Repeat a command while it is refused because eviction lags behind."""
