@@ -74,8 +74,10 @@ class RepairPlan:
         groups = [at for at, each in topology.placements.items() if lost in each.voters]
         if reason := missing_quorum(topology, groups, self._reports):
             raise _HeldBack(reason)
-        self._check_turn(lost)
-        planned, obstacle = self._without(lost, groups, [])
+        # The repair of a node that has returned is given up: it may be waiting for the lost one.
+        resumed = [at for at in self._returned if is_rebuilding(topology, at)]
+        self._check_turn(lost, *resumed)
+        planned, obstacle = self._without(lost, groups, resumed)
         if obstacle is not None and self._returned:
             planned, obstacle = self._without(lost, groups, self._returned)
         is_due = self.down_ms[lost] >= self._after_ms
@@ -119,7 +121,7 @@ class RepairPlan:
         failed = [at for at, down_ms in self.down_ms.items() if down_ms >= REDIRECT_MS]
         return plan_moves(planned, Facts(self.down_ms, [*failed, *lost], self._reports))
 
-    def _check_turn(self, number: int) -> None:
-        others = self.topology.repaired.keys() - {number}
+    def _check_turn(self, *exempt: int) -> None:
+        others = self.topology.repaired.keys() - exempt
         if any([is_rebuilding(self.topology, other) for other in others]):
             raise _HeldBack("another node is being repaired first")

@@ -133,6 +133,12 @@ def test_a_node_that_is_back_takes_over_if_no_other_can():
     assert targets(plan(repaired(4), 2, returned=[1]).topology) == {1, 3, 4}
 
 
+def test_the_unfinished_repair_of_a_node_that_is_back_gives_way_to_a_lost_node():
+    topology = plan(placed(4), 1).topology  # it needs all three other nodes
+    after = plan(topology, 2, returned=[1]).topology
+    assert (list(after.repaired), targets(after)) == ([2], {1, 3, 4})
+
+
 def test_a_share_waits_while_another_node_is_down():
     assert not plan(repaired(5), 2, returned=[1], down_ms=1).topology.moving()
 
