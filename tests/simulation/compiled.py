@@ -41,6 +41,7 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
 # `limits` patches these values, and mypyc would inline a `Final` constant.
 NOT_CONSTANT = {
     "respkv/keyspace/cache/value_records.py": "ATTACHED_ELEMENTS",
+    "respkv/semantics.py": "PAGES_SEMANTICS",
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",

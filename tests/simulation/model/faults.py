@@ -68,6 +68,7 @@ class Faults:
         self.limits = Limits()
         if pick(2) and not calm:
             self.limits.attached_elements = 4
+            self.limits.saves_pages = self.world.seed % 11 > 3
         share = "" if calm else share_of(self.world.seed)
         self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"

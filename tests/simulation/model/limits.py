@@ -1,12 +1,16 @@
 """Lowers limits of the product, so that a one-minute run reaches them."""
 
+import sys
+
 from respkv.cluster import topology
 from respkv.consensus import raft
 from respkv.keyspace.cache import value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
+from respkv.keyspace.snapshots import unsaved
 from respkv.node.split import leader
 from respkv.replica.core import execution, writes
 from respkv.replica.protocol import snapshot_transfer
+from respkv.replica.snapshots import checkpointer
 from respkv.scripts import lua_state
 
 APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
@@ -15,6 +19,7 @@ ENTRY_BYTES = writes.ENTRY_BYTES_MAX
 READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
 SPLIT_KEYS = leader.STEP_KEYS
+PAGES_SEMANTICS = checkpointer.PAGES_SEMANTICS
 
 
 class Limits:
@@ -25,6 +30,7 @@ class Limits:
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
         self.attached_elements = ATTACHED_ELEMENTS
+        self.saves_pages = True  # False: collections are saved whole, as before `cluster upgrade`
         self.partitions = PARTITIONS_MAX
         self.split_keys = SPLIT_KEYS
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
@@ -36,6 +42,8 @@ class Limits:
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
+        for module in (checkpointer, unsaved):
+            vars(module)["PAGES_SEMANTICS"] = PAGES_SEMANTICS if self.saves_pages else sys.maxsize
         vars(leader)["STEP_KEYS"] = self.split_keys
         vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks
