@@ -155,21 +155,35 @@ def _anonymous(operation: Operation, seen: set[bytes]) -> Operation:
 def losing_elements(history: list[Operation]) -> Loses:
     """Return a test for list states that contradict the replies.
 
-    Each element is pushed once, so it never returns, and never changes places with another.
+    Each element is pushed once, so it never returns. Only the ends of a list change, so the
+    distance between two elements is fixed.
     """
-    in_order: set[tuple[bytes, bytes]] = set()
+    distances: dict[tuple[bytes, bytes], int] = {}
     seen_by: dict[bytes, int] = {}  # a bitmask of operations, in the order of `explain`
+    pushed_by: dict[bytes, int] = {}  # likewise
     for number, operation in enumerate(sorted(history, key=lambda each: each.invoked)):
+        for name, element, _ in operation.argument:
+            if name == "push":
+                pushed_by[element] = pushed_by.get(element, 0) | 1 << number
         for one, reply in zip(operation.argument, operation.result or (), strict=False):
             is_list = one[0] == "read elements" and isinstance(reply, list)
-            in_order.update(combinations(reply, 2) if is_list else ())
+            for (left, first), (right, second) in combinations(
+                enumerate(reply if is_list else ()), 2
+            ):
+                distances[first, second], distances[second, first] = right - left, left - right
             for element in reply if is_list else [reply] * isinstance(reply, bytes):
                 seen_by[element] = seen_by.get(element, 0) | 1 << number
 
     def loses(before: State, after: State, done: int) -> bool:
-        if any([seen_by.get(each, 0) & ~done and each not in after for each in before or ()]):
-            return True
-        return not in_order.isdisjoint(combinations(reversed(after or ()), 2))
+        elements = after or ()
+        for element, readers in seen_by.items():
+            is_due = readers & ~done and not pushed_by.get(element, 0) & ~done
+            if is_due and element not in elements:
+                return True
+        return any(
+            distances.get((first, second), right - left) != right - left
+            for (left, first), (right, second) in combinations(enumerate(elements), 2)
+        )
 
     return loses
 
