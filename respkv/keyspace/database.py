@@ -126,6 +126,10 @@ class Database:
         cached = self.cache.by_key.get(key)
         return None if cached is None else cached.value
 
+    def may_be_uncached(self, key: bytes) -> bool:
+        """Return whether `key` may exist only on disk, without reading the disk."""
+        return key not in self.cache.by_key and not self.cache.is_complete()
+
     def expiring_hash(self, key: bytes) -> Hash | None:
         """Return the value of `key` if it is a hash with field deadlines; no other is loaded."""
         cache = self.cache

@@ -149,9 +149,9 @@ class LocalIndex:
         """Return whether so few and such small keys are left that a command can index them."""
         if self.is_building or self._job is not None or self.backlog_size() > keys_max:
             return False
-        found = list(map(self._database.get_cached, self.backlog))
-        if any([each is None for each in found]) and not self._database.cache.is_complete():
-            return False  # such a key may be on disk, with any size
+        if any(map(self._database.may_be_uncached, self.backlog)):
+            return False  # its size is unknown
+        found = map(self._database.get_cached, self.backlog)
         return sum([memory_of(b"", each) for each in found if each]) < INLINE_WORK_MAX // 8
 
     def has_work(self) -> bool:
