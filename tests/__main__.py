@@ -65,6 +65,7 @@ GROUPS = {
         "dashboard-tour": "tests.http.dashboard.tour",
         "dashboard-keys": "tests.http.dashboard.many_keys",
         "dashboard-picture": "tests.http.dashboard.picture",
+        "production": "tests.processes.production.rounds",
         "job-queues": "tests.applications.job_queues",
     },
 }

@@ -7,7 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -100,6 +100,7 @@ class ServerProcess(Process):
 
     is_interpreted = False  # True: it runs the source even in a checkout that has been compiled
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
+    variables: Mapping[str, str] = {}  # added to the environment
     fork_servers: Any = None  # under pytest, the `ForkServers` of tests/tiers/fork_server.py
 
     def __init__(
@@ -120,7 +121,7 @@ class ServerProcess(Process):
     def launch(self) -> None:
         """Start the process; it may still be loading, or not even listening."""
         source = self.source or Path.cwd()
-        variables = {"RESPKV_COMPILED": "no"} if self.is_interpreted else {}
+        variables = {**self.variables, **({"RESPKV_COMPILED": "no"} if self.is_interpreted else {})}
         self._log_from = self.log.stat().st_size if self.log.exists() else 0
         place = "--port", str(self.port), "--dir", str(self.directory)
         arguments, forks = [*self.program, *place, *self.options], self.fork_servers

@@ -23,7 +23,7 @@ from tests.harness.local_cluster import LocalCluster, LocalNode, reset
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.reports import write_report
 from tests.harness.wait import wait_until
-from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
+from tests.processes.load.usage import SNAPSHOT_PROCESS, megabytes_in, usages
 
 MEGABYTES_GROWTH_MAX = 6.0  # allocators and caches move by a few
 DESCRIPTORS_GROWTH_MAX = 4  # a snapshot's pipe, a spare segment, a link that is being replaced
@@ -122,14 +122,6 @@ def depose_leader(cluster: LocalCluster, key: bytes, victim: LocalNode, done: Co
         cluster.resume(leader)
 
 
-def _megabytes_in(directory: Path) -> float:
-    size = 0
-    for path in directory.rglob("*"):
-        with contextlib.suppress(FileNotFoundError):
-            size += path.stat().st_size
-    return size / 2**20
-
-
 def soak(cluster: LocalCluster, seconds: float, workload: Workload) -> Samples:
     """Run the workload and the faults; return the nodes' usage, sampled between rounds."""
     samples, tags = Samples(), itertools.cycle(TAGS)
@@ -148,7 +140,7 @@ def soak(cluster: LocalCluster, seconds: float, workload: Workload) -> Samples:
                 workload.round(target, tag)
             for usage in usages(node.process.pid):
                 samples.processes[f"node {number} {usage.role}"].append((share, usage))
-            samples.directories[f"node {number}"].append((share, _megabytes_in(node.directory)))
+            samples.directories[f"node {number}"].append((share, megabytes_in(node.directory)))
         if time.monotonic() - last_fault >= fault_seconds:
             depose_leader(cluster, next(tags).encode(), victim, workload.done)
             last_fault = time.monotonic()

@@ -1,4 +1,4 @@
-"""Reads the memory and file descriptors of a server's processes from Linux's /proc."""
+"""Reads the memory and file descriptors of a server's processes from /proc, and its disk usage."""
 
 import contextlib
 import os
@@ -36,3 +36,12 @@ def usages(server_pid: int) -> list[Usage]:
                 descriptors = len(os.listdir(f"/proc/{pid}/fd"))
                 found.append(Usage(pid, role, sum(map(int, kilobytes)) / 1024, descriptors))
     return found
+
+
+def megabytes_in(directory: Path) -> float:
+    """Return the size of the files in a directory that is in use."""
+    size = 0
+    for path in directory.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            size += path.stat().st_size
+    return size / 2**20

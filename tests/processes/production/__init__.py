@@ -1,0 +1,1 @@
+"""One long run of job queues on three distant nodes."""
