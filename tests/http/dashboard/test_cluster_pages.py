@@ -50,6 +50,18 @@ def page(cluster, browser):
         yield page
 
 
+def test_a_large_partition_stands_out_in_the_overview(page, client):
+    client.set("large", bytes(3_000_000))
+    row = page.locator("table.partitions tr", has_text=re.compile(r"\d Mi?B"))
+    expect(row).to_have_count(1)
+    slots, keys, _, requests, *_ = row.get_by_role("cell").all_inner_texts()
+    first, last = map(int, slots.split("–"))
+    assert first <= client.keyslot("large") <= last
+    assert int(keys) >= 1
+    assert requests != "?"
+    client.delete("large")
+
+
 def test_every_page_opens_and_fits_a_phone(page, client):
     add_sample_data(client)
     page.set_viewport_size({"width": 390, "height": 800})
