@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 
@@ -66,6 +68,7 @@ def test_an_idle_node_frees_the_files_of_deleted_data():
             assert not [name for name in node.machine.disk.names("data") if "records-0-" in name]
 
 
+@pytest.mark.slow
 def test_an_idle_node_frees_the_files_of_deleted_large_values():
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

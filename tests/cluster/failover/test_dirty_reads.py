@@ -45,6 +45,7 @@ def test_a_read_confirmed_after_an_uncommitted_script_is_not_dirty(
         assert reader.reply() != b"dirty"
 
 
+@pytest.mark.slow
 def test_a_long_sort_does_not_resume_in_a_discarded_keyspace() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

@@ -59,6 +59,7 @@ COMMANDS = {
 
 
 @pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.slow
 def test_pieces_give_the_same_state_and_digest_as_a_whole_dump(keyspace, name):  # noqa: F811
     run(keyspace, [b"SET", b"before", b"v" * 600], *COMMANDS[name](), [b"SET", b"z", b"v" * 600])
     value, digest = keyspace.lookup(b"k"), state_digest(keyspace)
@@ -99,6 +100,7 @@ def extra_memory(work):
         tracemalloc.stop()
 
 
+@pytest.mark.slow
 def test_backlog_is_loaded_and_exported_without_a_second_copy(keyspace):  # noqa: F811
     run(keyspace, [b"RPUSH", b"k", *[name * 400 for name in NAMES]])  # 41 MB
     save(keyspace, lambda: None)

@@ -50,7 +50,7 @@ def page(cluster, browser):
         yield page
 
 
-def test_a_large_partition_stands_out_in_the_overview(page, client):
+def test_the_overview_shows_which_partition_is_large(page, client):
     client.set("large", bytes(3_000_000))
     row = page.locator("table.partitions tr", has_text=re.compile(r"\d Mi?B"))
     expect(row).to_have_count(1)
