@@ -88,13 +88,11 @@ class Run:
 
     def _fill(self, rounds: int) -> str:
         """Create the collections, and return a `maxmemory` with room for all that is not evicted."""
-        limit = KEYSPACE_BYTES * (PARTITIONS_MAX if self._is_cluster else 1) + 100_000 * (
-            rounds + 3
-        )
-        for number, writer in enumerate(self._writers):
-            writer.create_collection()
-            usage = (b"MEMORY", b"USAGE", b"app:collection:%d" % number)
-            limit += self._cluster.at_leader(*usage, key_at=2)
+        partitions = PARTITIONS_MAX if self._is_cluster else 1
+        limit = KEYSPACE_BYTES * partitions + 100_000 * (rounds + 3)  # for the events of the feed
+        for writer in self._writers:
+            key = writer.create_collection().encode()
+            limit += self._cluster.at_leader(b"MEMORY", b"USAGE", key, key_at=2)
         return str(limit)
 
     def _tool(self, *words: str) -> Process:
@@ -178,7 +176,7 @@ class Run:
         assert self._cluster.errors_logged() == []
         assert set(self._highest) == set(EXERCISED), f"add rounds: only {self._highest} occurred"
         if self._is_cluster:
-            assert self._operator.accepted.total(), "add rounds: no replica has moved"
+            assert self._operator.accepted.total(), "add rounds: the operator has run no command"
             lines.append(f"accepted commands of the operator: {dict(self._operator.accepted)}")
         return [*lines, f"highest on one node: {dict(self._highest)}"]
 

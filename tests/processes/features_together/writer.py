@@ -44,9 +44,11 @@ class Writer:
             ssl_keyfile=cluster.client.key,
         )
 
-    def create_collection(self) -> None:
+    def create_collection(self) -> str:
+        """Return its key."""
         self._expect(self._collection.create)
         self.acknowledged[self._collection_key] = 1
+        return self._collection_key
 
     def burst(self, under_way: Callable[[], None]) -> None:
         rng = self._rng
@@ -58,10 +60,9 @@ class Writer:
                 self._search(key)
                 self._aggregate()
             if call % 4 == 0:
-                self._expect(
-                    self._collection.increment(self.acknowledged[self._collection_key] + 1)
-                )
-                self.acknowledged[self._collection_key] += 1
+                count = self.acknowledged[self._collection_key] + 1
+                self._expect(self._collection.increment(count))
+                self.acknowledged[self._collection_key] = count
             self._call("SETEX", f"app:{rng.getrandbits(60)}", 86_400, rng.randbytes(FILLER_BYTES))
         # After a lost connection, the client reports the refusal as an unknown outcome.
         with pytest.raises(redis.RedisError, match="no permissions to access"):
