@@ -92,7 +92,7 @@ class Run:
         limit = KEYSPACE_BYTES * partitions + 100_000 * (rounds + 3)  # for the events of the feed
         for writer in self._writers:
             key = writer.create_collection().encode()
-            limit += self._cluster.at_leader(b"MEMORY", b"USAGE", key, key_at=2)
+            limit += self._cluster.at_leader(b"MEMORY", b"USAGE", key, b"SAMPLES", b"0", key_at=2)
         return str(limit)
 
     def _tool(self, *words: str) -> Process:
