@@ -36,12 +36,13 @@ from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.timeouts import close_due
+from respkv.node.host.heap import HeapTrimmer
 from respkv.node.host.http_process import HttpProcess
 from respkv.node.host.huge_pages import keep_using_huge_pages
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
-from respkv.node.host.memory_limit import MemoryLimit
+from respkv.node.host.memory_limit import MemoryLimit, unevictable_bytes
 from respkv.node.host.open_files import fit_clients, record_files_max
 from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
@@ -139,6 +140,7 @@ class Process:
         self._disk_watch = DiskWatch(node)
         self._disk_space = DiskSpace(node, SEGMENT_BYTES)
         self._damage_watch = DamageWatch(node)
+        self._heap = HeapTrimmer()
         self._cache_watch = CacheWatch(storage.budget, time.monotonic, time.thread_time)
         self._saved_indexes = SavedIndexes(self._runtime, self._directory)
         node.search = SearchScheduler(node, self._saved_indexes)
@@ -536,6 +538,8 @@ class Process:
             if ticks % 10 == 0:
                 self._script_mark.remove()
                 close_due(self.node)
+                cached = self._runtime.storage.budget.used_bytes
+                self._heap.tick(cached + unevictable_bytes(self.node.replicas()))
                 collections_due += 1  # frequent collections have few new objects to scan
             # A collection also scans the lists of streamed replies: 20 ms for a million items.
             waits = self.node.long_replies.is_busy and collections_due < COLLECTIONS_DUE_MAX

@@ -131,6 +131,11 @@ class Linux(Posix):
         if hasattr(_libc, "mallopt"):
             _libc.mallopt(_M_ARENA_MAX, 1)
 
+    def trim_heap(self) -> None:
+        # By itself, glibc returns only what is free at the end of the heap.
+        if hasattr(_libc, "malloc_trim"):
+            _libc.malloc_trim(ctypes.c_size_t(0))
+
     def disable_huge_pages(self) -> None:
         self._wants_huge_pages = False
         arguments = map(ctypes.c_ulong, (1, 0, 0, 0))  # the kernel checks the unused ones

@@ -189,6 +189,9 @@ class System(ABC):
     def share_heap(self) -> None:
         """Make all threads allocate from one heap; call it before any thread starts."""
 
+    def trim_heap(self) -> None:
+        """Return the heap's free pages to the system. Other threads cannot allocate meanwhile."""
+
     def use_huge_pages(self) -> Iterator[float]:
         """Move this process's densely used memory to huge pages; the system may ignore this.
 

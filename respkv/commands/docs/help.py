@@ -282,7 +282,7 @@ DOCTOR
 MALLOC-STATS
     Return a notice that respkv has no allocator statistics.
 PURGE
-    Accepted and ignored.
+    Return this node's free heap pages to the operating system.
 STATS
     Break down this node's estimated memory use into data and overhead.
 USAGE <key> [SAMPLES <count>]

@@ -328,7 +328,7 @@ TEXTS: Final = {
         since="4.0.0",
     ),
     "MEMORY|PURGE": Text(
-        "Has no effect: Python's allocator decides when freed memory returns to the system",
+        "Return this node's free heap pages to the operating system",
         since="4.0.0",
     ),
     "MEMORY|STATS": Text(

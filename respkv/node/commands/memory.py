@@ -88,7 +88,8 @@ def memory_malloc_stats(session: Connection, argv: Argv) -> Reply:
 @command(name="MEMORY|PURGE", arity=2, flags=CONNECTION, group="server",
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def memory_purge(session: Connection, argv: Argv) -> Reply:
-    """Do nothing: freed memory returns to the operating system by itself where possible."""
+    """Return the heap's free pages to the operating system."""
+    system.trim_heap()
     return OK
 
 

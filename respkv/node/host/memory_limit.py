@@ -93,7 +93,7 @@ class MemoryLimit:
         """Refuse new keys while what the cache cannot evict is near its maximum."""
         if not self.limit_bytes:
             return
-        used = sum([_resident_bytes(replica) for replica in replicas])
+        used = unevictable_bytes(replicas)
         threshold = self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
         is_full = used > threshold - self._is_full * (threshold // (2 * UPDATES_SHARE))
@@ -116,7 +116,11 @@ def least_limit_bytes(config: Config) -> int:
     return (needed * SPARE_SHARE // (SPARE_SHARE - 1) // MIB + 1) * MIB * nodes
 
 
-def _resident_bytes(replica: Replica) -> int:
-    keyspace = replica.keyspace
-    used = sum([each.index_bytes() + each.pinned_bytes() for each in keyspace.databases])
-    return used + keyspace.local.index_memory.used_bytes
+def unevictable_bytes(replicas: list[Replica]) -> int:
+    """Return the memory of the index, the pinned values and the search indexes."""
+    used = 0
+    for replica in replicas:
+        keyspace = replica.keyspace
+        used += sum([each.index_bytes() + each.pinned_bytes() for each in keyspace.databases])
+        used += keyspace.local.index_memory.used_bytes
+    return used
