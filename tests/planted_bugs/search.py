@@ -116,10 +116,12 @@ BUGS = [
         "search/commands.py",
         [("READONLY | HOST_DEPENDENT | INDEXED", "READONLY | INDEXED")],
     ),
-    _simulated(
+    PlantedBug(
         "search: a rejected document keeps files alive",
         "search/index/documents.py",
         [("else str(error)", "else error")],
+        test="tests/search/test_engine.py::"
+        "test_a_rejected_document_does_not_keep_the_objects_of_its_caller_alive",
     ),
     _modelled(
         "search: an overwritten tag keeps its postings",

@@ -2,6 +2,7 @@
 
 import gc
 import tracemalloc
+import weakref
 from random import Random
 from typing import Any
 
@@ -139,6 +140,19 @@ def test_memory_is_estimated_stays_flat_and_is_freed_without_the_collector() -> 
         assert tracemalloc.get_traced_memory()[0] < 0.1 * size
     finally:
         tracemalloc.stop()
+        gc.enable()
+
+
+def test_a_rejected_document_does_not_keep_the_objects_of_its_caller_alive():
+    def index_a_bad_number():
+        held = Random()  # like the record files of the indexer's key walk
+        Hashes("SCHEMA n NUMERIC").put(1, n=b"no number")
+        return weakref.ref(held)
+
+    gc.disable()
+    try:
+        assert index_a_bad_number()() is None
+    finally:
         gc.enable()
 
 
