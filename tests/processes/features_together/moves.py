@@ -18,10 +18,13 @@ class Operator:
 
     def __init__(self, cluster: LocalCluster, partitions: int, rng: Random) -> None:
         self.accepted: Counter[str] = Counter()
+        self.new_replicas = 0  # that its finished changes have built
+        self._replicas: set[tuple[int, int]] = set()
         self._cluster, self._partitions, self._rng = cluster, partitions, rng
 
     def begin(self, asked: LocalNode) -> None:
         """Start a change without waiting for it."""
+        self._replicas = _replicas(asked)
         node = address(self._rng.choice(self._cluster.nodes))
         changes = [
             ("drain", node),
@@ -36,6 +39,7 @@ class Operator:
         if self._rng.random() < 0.4:
             self._try(asked, "cancel")
         self._wait_healthy(asked)
+        self.new_replicas += len(_replicas(asked) - self._replicas)
         wait_until(lambda: self._undo(asked), asked.log_text)
         self._wait_healthy(asked)
 
@@ -56,3 +60,8 @@ class Operator:
         check = ("cluster", "check", "--port", asked.port)
         wait_until(lambda: run(*check).status == 0, lambda: run(*check).out, HEALTHY_SECONDS_MAX)
         self._cluster.wait_settled()
+
+
+def _replicas(asked: LocalNode) -> set[tuple[int, int]]:
+    placements = stored_topology(asked).placements
+    return {(partition, node) for partition, at in placements.items() for node in at.voters}

@@ -176,8 +176,9 @@ class Run:
         assert self._cluster.errors_logged() == []
         assert set(self._highest) == set(EXERCISED), f"add rounds: only {self._highest} occurred"
         if self._is_cluster:
-            assert self._operator.accepted.total(), "add rounds: the operator has run no command"
+            assert self._operator.new_replicas, "add rounds: the operator has moved no replica"
             lines.append(f"accepted commands of the operator: {dict(self._operator.accepted)}")
+            lines.append(f"replicas that they built: {self._operator.new_replicas}")
         return [*lines, f"highest on one node: {dict(self._highest)}"]
 
 
