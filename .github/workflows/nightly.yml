@@ -12,7 +12,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     container:
       image: debian:12
       options: --init # reaps the orphans of killed servers
