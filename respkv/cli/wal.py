@@ -26,6 +26,7 @@ from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_rolled_back
 from respkv.node.multiraft.cluster_file import is_member, stored_membership
 from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
+from respkv.storage.volume import RECORDS
 
 _UNCHANGED: Final = (
     "Nothing was changed. To apply this repair, run: respkv wal salvage %s --accept-loss"
@@ -131,7 +132,9 @@ def _salvage(fs: FileSystem, path: str, accept_loss: bool) -> int:
         has_peers = is_member(fs, path)
         status = _repair(fs, path, accept_loss, has_peers)
     except LogDamaged as damage:
-        print(f"{damage.description}. This cannot be repaired in place.")
+        print(f"{damage.description}. This tool cannot repair that.")
+        if os.path.basename(damage.file).startswith(RECORDS):
+            print("First start the server: it repairs a record that it can get from elsewhere.")
         status = None
     finally:
         fs.unlock(path)

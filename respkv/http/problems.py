@@ -27,6 +27,7 @@ TITLES: Final = {
     415: "Unsupported media type",
     429: "Too many requests",
     431: "Headers too large",
+    500: "Damaged data",
     503: "Service unavailable",
     504: "Outcome unknown",
     507: "Out of memory",
@@ -121,7 +122,7 @@ def unknown_outcome(
 
 
 def refused(error: ResponseError) -> Problem:
-    """Map an error reply to a 400, 403, 410, 503 or 504."""
+    """Map an error reply to a 400, 403, 410, 500, 503 or 504."""
     message = str(error)
     if is_denial(error):
         return Problem(403, message)
@@ -132,6 +133,8 @@ def refused(error: ResponseError) -> Problem:
             "again. Read the data, and use a new Idempotency-Key for any further write",
             title="Idempotency-Key expired",
         )
+    if message.startswith("DAMAGED ") and not isinstance(error, ScriptError):
+        return Problem(500, message)
     if isinstance(error, ScriptError) or not is_node_state(error):
         return Problem(400, message)
     if not is_outcome_unknown(error):

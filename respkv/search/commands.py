@@ -3,15 +3,18 @@
 from typing import Final
 
 from respkv.acl.selector import READ
+from respkv.commands.common.lost_values import lost_error
 from respkv.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.unsaved import lost_values
 from respkv.search.aggregation.replies import aggregated, next_part
 from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
 from respkv.search.indexer import Indexer, LocalIndex
 from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
+from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply
 
 _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
@@ -19,12 +22,12 @@ _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 
 @command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS)
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _current(keyspace, argv).index.search(argv[2:], Sources(keyspace))
+    return _complete(keyspace, argv).index.search(argv[2:], Sources(keyspace))
 
 
 @command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS)
 def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
-    local = _current(keyspace, argv)
+    local = _complete(keyspace, argv)
     return aggregated(*local.index.aggregate(argv[2:], Sources(keyspace)), local.cursors)
 
 
@@ -53,6 +56,16 @@ def info(keyspace: Keyspace, argv: Argv) -> Reply:
     if not local.is_in_long_build():
         _current(keyspace, argv)
     return local.index.info(local.fraction_indexed(), len(local.cursors))
+
+
+def _complete(keyspace: Keyspace, argv: Argv) -> LocalIndex:
+    """Like `_current`, but fail while a key that the index may cover is lost to disk damage."""
+    local = _current(keyspace, argv)
+    if keyspace.databases[0].has_lost_keys():
+        for db, damage, key in lost_values(keyspace):
+            if db == 0 and (key is None or key.startswith(local.schema.prefixes)):
+                raise lost_error(RecordLost(damage, key, 0))
+    return local
 
 
 def _current(keyspace: Keyspace, argv: Argv) -> LocalIndex:

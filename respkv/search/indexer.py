@@ -212,7 +212,7 @@ class LocalIndex:
             if not has_type(self.schema, value):
                 return None
             source = indexed_source(self.schema, value, now_ms)
-        except RecordLost:
+        except RecordLost:  # searches fail until the key is deleted or replaced
             return None
         self.deadlines.set(key, database.next_expiry_ms(key, now_ms))
         return source

@@ -47,7 +47,6 @@ class StreamedReply:
         self._sent_bytes = 0
         self._parts: ArrayInParts | None = None  # source of further items
         self._unfetched = 0  # items still to fetch from `_parts`
-        self._failure: Reply = None  # of `_parts`
         self._prefetch: Any = None  # the last step, if it was a `Prefetch`
         if isinstance(reply, SteppedReply) and not isinstance(reply, ArrayInParts):
             self._steps = reply.steps
@@ -107,18 +106,19 @@ class StreamedReply:
                 items.reverse()
             self._later.append((head, items, is_shared))
 
-    def end_with(self, reply: Reply) -> None:
-        """Send this reply instead, because the steps have failed."""
+    def end_with(self, reply: Reply) -> bool:
+        """Send this reply instead, because the steps have failed.
+
+        Return False if that is too late: an array's length is sent, so the connection must close.
+        """
         if self._replies:
             failed = self._replies[-1]
-            if isinstance(failed, StreamedReply):
-                failed.end_with(reply)
-            return
-        if self._parts is not None:  # the length is sent, so each missing item is this reply
-            self._failure = reply
-            return
+            return not isinstance(failed, StreamedReply) or failed.end_with(reply)
+        if self._parts is not None:
+            return False
         self._steps = None
         self._prepare(reply)
+        return True
 
     def discard(self) -> Steps[None]:
         """Incrementally free the remainder of a reply that will not be sent."""
@@ -141,10 +141,7 @@ class StreamedReply:
         """Replace the items by the next part of the array; return False if there is none."""
         if self._parts is None or not self._unfetched:
             return False
-        if self._failure is None:
-            self._items = self._parts.take()
-        else:
-            self._items = [self._failure] * min(self._unfetched, PART_ITEMS)
+        self._items = self._parts.take()
         self._items.reverse()
         self._unfetched -= len(self._items)
         return True

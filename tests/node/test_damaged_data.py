@@ -1,14 +1,18 @@
 """A standalone server with damaged data files."""
 
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 
 import pytest
+import redis
 
 from respkv.keyspace.cache.value_records import ATTACHED_BYTES
 from tests.harness.client import Client
+from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system
@@ -246,12 +250,49 @@ def test_a_damaged_page_costs_only_its_collection(server: ServerProcess, write: 
         server.wait(lambda: not has_alarm(client))
 
 
-def test_a_long_reply_that_meets_a_damaged_page_ends_with_errors(server: ServerProcess) -> None:
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_long_reply_that_meets_a_damaged_page_never_looks_complete(server, in_transaction):
     jobs = [b"<job %d>" % number for number in range(30_000)]
     with Client(server.port) as client:
         client.pipeline(("RPUSH", "queue", *jobs), "SAVE")
     restart_damaged(server, b"<job 9000>")
+    with redis.Redis(port=server.port, retry=None) as client:
+        with pytest.raises((redis.ConnectionError, redis.ResponseError)):
+            client.pipeline(in_transaction).lrange("queue", 0, -1).get("other").execute()
+        assert client.lrange("queue", 0, 4_999) == jobs[:5_000]
+        assert client.get("other") == b"intact"
+    assert "Traceback" not in server.log_text()
+
+
+@pytest.mark.parametrize("damaged", [b"<word>", b"doc:lost"], ids=["value", "name"])
+def test_a_search_does_not_omit_a_lost_document(server, damaged):
     with Client(server.port) as client:
-        items, other = client.pipeline("LRANGE queue 0 -1", "GET other")
-    assert items[:5_000] == jobs[:5_000]
-    assert (len(items), is_lost(items[-1], "queue"), other) == (len(jobs), True, b"intact")
+        client.pipeline(
+            "FT.CREATE docs PREFIX 1 doc: SCHEMA t TEXT",
+            "FT.CREATE notes PREFIX 1 note: SCHEMA t TEXT",
+            *("HSET doc:lost t <word>", "HSET doc:kept t word", "SAVE"),
+        )
+    restart_damaged(server, damaged)
+    with Client(server.port) as client:
+        for line in ("FT.SEARCH docs word NOCONTENT", "FT.AGGREGATE docs word"):
+            assert str(client.pipeline(line)[0]).startswith("DAMAGED The value of ")
+        assert isinstance(client.call("FT.INFO", "docs"), list)
+        if damaged == b"<word>":  # a key without a name may belong to any index
+            assert client.call("FT.SEARCH", "notes", "*") == [0]
+        assert client.call("DEL", "doc:lost") == 1
+        assert client.call("FT.SEARCH", "docs", "word", "NOCONTENT") == [1, b"doc:kept"]
+
+
+def test_salvage_advises_a_start_before_a_restore_that_loses_a_record(server):
+    server.stop()
+    overwrite(server, b"<value>", b"<VALUE>")
+    command = [sys.executable, "-m", "respkv", "wal", "salvage", server.directory]
+    advice = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    assert 0 <= advice.find("First start the server") < advice.find("--accept-loss")
+
+
+def test_http_reports_a_lost_value_as_an_error_of_the_server(server):
+    restart_damaged(server)
+    with HttpServer(server.port) as http:
+        status, problem = http.ask("/kv/key")
+    assert (status, is_lost(problem["detail"])) == (500, True)

@@ -31,7 +31,7 @@ BUGS = [
     _simulated(
         "search: an aggregation does not wait for the index",
         "search/commands.py",
-        [("    local = _current(keyspace, argv)\n", "    local = _find(keyspace, argv)[1]\n")],
+        [("_complete(keyspace, argv)\n    return", "_find(keyspace, argv)[1]\n    return")],
     ),
     _simulated(
         "search: expired documents stay until the sweep",

@@ -492,6 +492,9 @@ class Connection(Dispatcher):
         self._streamed_bytes += len(data)
         if data:
             self._write(data)
+        if streamed.is_broken:  # a client would take an array that ends in errors for complete
+            self.close_now()
+            return False
         if not has_more:
             self._long_sent()
         elif streamed.probe is not None:

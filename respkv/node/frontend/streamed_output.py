@@ -21,6 +21,7 @@ class StreamedOutput:
         self.is_pending = False
         self.current: StreamedReply | None = None  # the reply that is being sent
         self.is_stalled = False  # `current` is not scheduled until the write buffer has drained
+        self.is_broken = False  # `current` has failed midway, and cannot be completed
         self.probe: Probe | None = None  # the cold records at which the last slice has ended
         self._node = node
         self._keyspaces_replaced = 0  # the node's counter when `is_pending` became true
@@ -62,7 +63,9 @@ class StreamedOutput:
             except Exception as error:
                 answer = error_reply(DataDamaged() if type(error) is RecordDamaged else error, [])
                 node.stats.count_error(answer)
-                reply.end_with(answer)
+                if not reply.end_with(answer):
+                    self.is_broken = True
+                    break
                 part = b""
             if part:
                 parts.append(part)
