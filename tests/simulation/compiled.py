@@ -28,7 +28,7 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
         f"respkv/node/cluster/{name}.py"
         for name in (
             *("clock_monitor", "coordinator", "health_monitor", "member_options"),
-            *("rebalancer", "rollback_guard"),
+            "rollback_guard",
         )
     ],
     *[f"respkv/replica/snapshots/{name}.py" for name in ("manager", "reclaimer")],
@@ -65,7 +65,8 @@ USE_SOURCE = (
 TRAINING = """
 from tests.simulation.runs import Cluster, run_seed
 for seed in range(1, 13):
-    run_seed(Cluster, seed, 40)
+    failure = run_seed(Cluster, seed, 40).failure
+    assert not failure, f'seed {seed} fails in the compiled simulator: {failure}'
 """
 
 
