@@ -13,12 +13,15 @@ from pathlib import Path
 from bench.__main__ import ROOT, install
 
 WORKLOADS = ("cache", "lock", "job queue", "BullMQ", "Celery")
+BACKLOG_JOBS = 1_000_000
 _ALONE = "--builds 'respkv compiled' --rounds 3"
 _PEERS = "--builds 'redis-server,valkey-server,respkv compiled' --rounds 3"
 _APPLICATIONS = f"{_PEERS} --workloads '{','.join(WORKLOADS)}' --log-share 0.25 --minutes 3"
 # What follows `python -m bench --only`, by folder of bench/results
 RUNS = {
     "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 5",
+    "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
+    "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
     "applications": f"applications {_APPLICATIONS}",
     "applications-replicated": f"applications-replicated {_APPLICATIONS}",
     "applications-cluster": f"applications-cluster {_APPLICATIONS}",

@@ -82,12 +82,12 @@ WORKS = {
 
 
 def backlog(bench: Bench) -> list[Figure]:
-    """Measure each type at each size, in one round."""
+    """Measure each type at each size."""
     found = []
     for size in bench.keys or SIZES:
         for name, work in WORKS.items():
             figures = Figures(f"{name}, {size:,}")
-            for build in bench.builds:
+            for build in bench.builds_of_all_rounds():
                 bench.say(f"{name}, {size:,}: {build.name}")
                 with running(build, bench.scratch, POLICY) as server:
                     _measure(server, work, size, figures)
