@@ -54,7 +54,8 @@ _TABLE = {
                                         set the number of replicas of each partition
   respkv cluster move PARTITION --to NODE
                                         move one replica of a partition
-  respkv cluster partitions [NUMBER]    show the number of partitions, or double it
+  respkv cluster partitions [NUMBER | --list]
+                                        show the number of partitions, double it, or list them
   respkv cluster rebalance [--dry-run]  move replicas to their positions on the hash ring
   respkv cluster cancel                 cancel pending replica moves
   respkv cluster upgrade                enable new features once all nodes run this release

@@ -191,7 +191,7 @@ def _join_instruction(
                 f"node: respkv cluster replace {member.node_id} --with {own.node_id}"
             )
     return prefix + (
-        f"Run this against any running node: respkv cluster add {own.node_id}, or, to replace a "
-        "node whose data is permanently lost: respkv cluster replace OLD_NODE_ID --with "
-        f"{own.node_id}"
+        f"Run this against any running node: respkv cluster add {own.node_id}. If this node "
+        "takes the place of one whose data is permanently lost, run this instead: "
+        f"respkv cluster replace OLD_NODE_ID --with {own.node_id}"
     )

@@ -16,8 +16,8 @@ _COMMANDS: Final = (
 )
 
 REPLICAOF_UNSUPPORTED: Final = (
-    "this server cannot replicate from another server: copy the data once with MIGRATE, or DUMP "
-    "and RESTORE; for replication, start the nodes with cluster-peers"
+    "this server cannot replicate from another server: copy its data with respkv import; "
+    "for replication, start the nodes with cluster-peers"
 )
 
 # Refused directives that CONFIG does not know.

@@ -272,6 +272,7 @@ class SnapshotManager:
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
         self.transfers += 1
+        logger.info("sending a snapshot of partition %d to a replica", self.partition)
         self._retention.is_sending = True
         self._send(sender)
 
@@ -411,6 +412,7 @@ class SnapshotManager:
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
+        logger.info("installed the leader's snapshot of partition %d", self.partition)
 
         def durable() -> None:
             replica.snapshot_recorded()
