@@ -68,11 +68,13 @@ def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
         raise damage from None
 
 
-def verifying(volume: Volume, name: str) -> Steps[None]:
-    """Read a file, and its mirror if that exists.
+def verifying(volume: Volume, name: str) -> Steps[bool]:
+    """Read a file, and its mirror if that exists; return whether they are the same version.
+
+    They are not if a crash has interrupted the replacement of a manifest.
 
     Raises:
-        LogDamaged: one of them is damaged, or they differ.
+        LogDamaged: one of them is damaged.
     """
     firsts = set()
     for copy in copies_of(name):
@@ -80,8 +82,7 @@ def verifying(volume: Volume, name: str) -> Steps[None]:
             with closing(_read_copy(volume, name, copy)) as chunks:
                 firsts.add(next(chunks, b""))
                 yield from map(len, chunks)
-    if len(firsts) > 1:
-        raise LogDamaged(volume.path(MIRROR_PREFIX + name), 0, "it differs from its original")
+    return len(firsts) == 1
 
 
 def _read_copy(volume: Volume, name: str, copy: str) -> Generator[bytes, None, None]:

@@ -204,6 +204,19 @@ def test_a_missing_manifest_or_mirror_is_written_again(server: ServerProcess) ->
         assert server.ask(b"GET key") == b"$7\r\n<value>\r\n"
 
 
+def test_a_crash_between_replacing_a_manifest_and_its_mirror_is_no_damage(server) -> None:
+    (mirror,) = server.directory.glob("mirror-checkpoint-*")
+    manifest = mirror.with_name(mirror.name.removeprefix("mirror-"))
+    old = mirror.read_bytes()
+    next(server.directory.glob("mirror-index-*")).unlink()  # the next checkpoint has the same name
+    server.wait(lambda: manifest.read_bytes() != old)
+    server.stop()
+    mirror.write_bytes(old)
+    server.start()
+    server.wait(lambda: not mirror.exists())  # a later checkpoint has replaced both
+    assert "damaged" not in server.log_text()
+
+
 def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) -> None:
     assert server.ask(b"SETRANGE large 9000000 end") == b":9000003\r\n"
     assert server.ask(b"SAVE") == b"+OK\r\n"

@@ -33,7 +33,7 @@ class Reason(Enum):
     SPACE = auto()  # it replaces files or log entries that are in the way
     RECLAIM = auto()  # it frees retired files, unless a later flush can still be undone with them
     REWRITE = auto()  # the last one is damaged
-    MIRROR = auto()  # the last one lacks a mirror, as those of release 0.4 do
+    MIRROR = auto()  # the last one lacks a current mirror, as after release 0.4 or a crash
     DIGEST = auto()  # the replicas are to be compared
 
 

@@ -117,7 +117,9 @@ class Scrubber:
         for name in names():
             held = saved.file_set.files_of(name)  # of a manifest, which can be replaced
             try:
-                yield from verifying(volume, name)
+                is_mirrored = yield from verifying(volume, name)
+                if not is_mirrored and held == saved.file_set.files_of(name):
+                    self._checkpointer.request(Reason.MIRROR)
             except LogDamaged as damage:
                 if name in names() and held == saved.file_set.files_of(name):
                     self._rewrite(damage)
