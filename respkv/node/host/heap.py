@@ -1,27 +1,35 @@
-"""Returns free memory to the operating system after the cache and the index have shrunk."""
+"""Returns free memory to the operating system, as after a backlog has drained.
+
+One trim is not enough: later allocations wander through a large free heap, and touch its pages again.
+"""
 
 from typing import Final
 
 from respkv.system import system
 
-SHRINKAGE_BYTES_MIN: Final = 4 << 20
-LOW_SECONDS: Final = 5  # a queue that fills again at once would only pay for page faults
+GROWTH_BYTES_MIN: Final = 8 << 20
+HIGH_SECONDS: Final = 5  # a queue that fills again at once would only pay for page faults
+INTERVAL_SECONDS_MIN: Final = 30
 RESIDENT_BYTES_MAX: Final = 384 << 20  # a trim cannot yield, and may take a second for each GiB
 
 
 class HeapTrimmer:
-    """Trims the heap whenever the data in memory has fallen to half of its peak."""
+    """Trims the heap when the memory beyond the data has grown by as much as the data takes."""
 
     def __init__(self) -> None:
-        self._peak_bytes = 0  # since the last trim
-        self._low_seconds = 0
+        self._least_excess_bytes = RESIDENT_BYTES_MAX  # since the last trim
+        self._wait_seconds = HIGH_SECONDS
 
-    def tick(self, used_bytes: int) -> None:
+    def tick(self, data_bytes: int) -> None:
         """Call this once a second, with the size of the data that is in memory."""
-        peak = self._peak_bytes = max(self._peak_bytes, used_bytes)
-        is_low = peak - used_bytes >= max(peak // 2, SHRINKAGE_BYTES_MIN)
-        self._low_seconds = self._low_seconds + 1 if is_low else 0
-        if self._low_seconds >= LOW_SECONDS:
-            self._peak_bytes, self._low_seconds = used_bytes, 0
-            if system.resident_bytes() <= RESIDENT_BYTES_MAX:
-                system.trim_heap()
+        resident = system.resident_bytes()
+        excess = resident - data_bytes
+        self._least_excess_bytes = min(self._least_excess_bytes, excess)
+        self._wait_seconds -= 1
+        is_high = excess - self._least_excess_bytes >= max(data_bytes, GROWTH_BYTES_MIN)
+        if not is_high or resident > RESIDENT_BYTES_MAX:
+            self._wait_seconds = max(self._wait_seconds, HIGH_SECONDS)
+        elif not self._wait_seconds:
+            system.trim_heap()
+            self._least_excess_bytes = system.resident_bytes() - data_bytes
+            self._wait_seconds = INTERVAL_SECONDS_MIN
