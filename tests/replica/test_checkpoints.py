@@ -29,6 +29,20 @@ def test_a_leader_keeps_its_log_for_a_follower_that_lags():
         assert (int(slow.call("GET", "key:9")), installed(slow)) == (49, 0)
 
 
+@pytest.mark.slow
+def test_a_follower_that_was_down_while_a_backlog_drained_catches_up_from_the_log():
+    with SimulatedReplicatedCluster() as cluster:
+        leader, absent = cluster.leader(), cluster.followers()[0]
+        absent.kill()
+        write(cluster, leader, 60, keys=60, size=500_000)
+        assert leader.call("DEL", *[f"key:{number}" for number in range(10, 60)]) == 50
+        cluster.advance(10)
+        cluster.delay(leader, absent, 0.3)
+        absent.launch()
+        cluster.advance(15)
+        assert (absent.call("DBSIZE"), installed(absent)) == (10, 0)
+
+
 def test_a_follower_that_is_down_does_not_let_the_log_grow():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
         leader, absent = cluster.leader(), cluster.followers()[0]

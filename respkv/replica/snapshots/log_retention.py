@@ -5,7 +5,7 @@ from typing import Final
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.saved_states import SavedStates
 
-DELETION_WAIT_MS: Final = 5_000  # for followers to take a mass deletion
+DELETION_WAIT_MS: Final = 5_000  # for a follower that lacks a mass deletion to make progress
 
 
 class LogRetention:
@@ -16,7 +16,9 @@ class LogRetention:
         self._replica = replica
         self._saved = saved
         self._peak_bytes = 0  # of the data, since the last mass deletion
-        self._deletion_index = self._deletion_ms = 0
+        self._deletion_index = 0
+        self._matches: dict[int, int] = {}  # of the followers that respond, and lack that entry
+        self._progress_ms = 0  # when those last changed
 
     def has_lagging_follower(self, index: int) -> bool:
         """Return whether a follower that responds lacks the entry `index`."""
@@ -34,20 +36,24 @@ class LogRetention:
         return may_catch_up and storage.waits_for_silent
 
     def watch_size(self) -> None:
-        """Notice a mass deletion."""
+        """Notice a mass deletion, and the progress of the followers that lack it."""
         replica, used = self._replica, self._replica.keyspace.used_bytes()
         self._peak_bytes = max(self._peak_bytes, used)
         if used + replica.store.volume.file_bytes_min < self._peak_bytes * 3 // 4:
             self._peak_bytes, self._deletion_index = used, replica.applied_index
-            self._deletion_ms = replica.runtime.monotonic_ms()
+            self._progress_ms = replica.runtime.monotonic_ms()
+        behind, silent = self._followers_behind(self._deletion_index), replica.raft.silent_peers()
+        matches = {peer: match for peer, match in behind.items() if peer not in silent}
+        if matches != self._matches:
+            self._matches, self._progress_ms = matches, replica.runtime.monotonic_ms()
 
     def is_deletion_stuck(self) -> bool:
-        """Return whether a follower lacks a mass deletion: a full disk takes only its snapshot."""
-        waited_ms = self._replica.runtime.monotonic_ms() - self._deletion_ms
+        """Return whether a follower is stuck before a mass deletion: a full disk needs its snapshot."""
+        waited_ms = self._replica.runtime.monotonic_ms() - self._progress_ms
         return (
             self._deletion_index > self._saved.base.index
             and waited_ms >= DELETION_WAIT_MS
-            and self.has_lagging_follower(self._deletion_index)
+            and bool(self._matches)
         )
 
     def _followers_behind(self, index: int) -> dict[int, int]:
