@@ -18,7 +18,7 @@ class Operator:
 
     def __init__(self, cluster: LocalCluster, partitions: int, rng: Random) -> None:
         self.accepted: Counter[str] = Counter()
-        self.new_replicas = 0  # that its finished changes have built
+        self.new_replicas = 0  # that were built between `begin` and `end`
         self._replicas: set[tuple[int, int]] = set()
         self._cluster, self._partitions, self._rng = cluster, partitions, rng
 
@@ -39,7 +39,6 @@ class Operator:
         if self._rng.random() < 0.4:
             self._try(asked, "cancel")
         self._wait_healthy(asked)
-        self.new_replicas += len(_replicas(asked) - self._replicas)
         wait_until(lambda: self._undo(asked), asked.log_text)
         self._wait_healthy(asked)
 
@@ -58,7 +57,15 @@ class Operator:
 
     def _wait_healthy(self, asked: LocalNode) -> None:
         check = ("cluster", "check", "--port", asked.port)
-        wait_until(lambda: run(*check).status == 0, lambda: run(*check).out, HEALTHY_SECONDS_MAX)
+
+        def is_healthy() -> bool:
+            result, before, self._replicas = run(*check), self._replicas, _replicas(asked)
+            self.new_replicas += len(self._replicas - before)
+            if "differs from the hash ring" in result.out:  # after a single move, or a cancel
+                self._try(asked, "rebalance", "--no-wait")
+            return result.status == 0
+
+        wait_until(is_healthy, lambda: run(*check).out, HEALTHY_SECONDS_MAX)
         self._cluster.wait_settled()
 
 

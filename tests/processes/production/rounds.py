@@ -39,6 +39,7 @@ USUAL_JOBS_MAX = 100  # waiting in a queue that has drained
 FAULTS = 20
 GROWTH_MAX, MEGABYTES_SLACK = 1.25, 10  # from "before" to "after"
 REDELIVERY_SECONDS_MAX = 300
+CATCH_UP_SECONDS_MAX = 300  # with a fixed snapshot-log-bytes, it may take a snapshot of the backlog
 _IN_NAMESPACE = "RESPKV_TEST_IN_NAMESPACE"
 
 
@@ -116,7 +117,7 @@ class Run:
         time.sleep(rng.uniform(2, 2 + self._seconds / 200))
         (victim.start if is_kill else victim.resume)()
         cluster.wait_ready()  # under load, leadership need not return to the preferred node
-        victim.wait(lambda: victim.call("EXISTS", "any") == 0)  # it has caught up
+        victim.wait(lambda: victim.call("EXISTS", "any", seconds=CATCH_UP_SECONDS_MAX) == 0)
 
     def verify(self) -> list[str]:
         """Assert the final state of the queues and the backup; return the lines of the report."""
