@@ -90,6 +90,7 @@ class ColdData:
 def shared() -> ColdData:
     data = ColdData()
     assert data.stored.keyspace.used_bytes() > 50 * CACHE_BYTES
+    data.call(split("SWAPDB 0 1"))  # the first one in a process builds a lookup table
     return data
 
 
