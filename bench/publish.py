@@ -1,6 +1,6 @@
 """`python -m bench.publish`: measures every figure of the README and the manual, and writes them.
 
-It takes about 80 minutes, on a machine that does nothing else. Name runs to repeat only those.
+It takes over an hour and a half, on a machine that does nothing else. Name runs to repeat only those.
 """
 
 import argparse
