@@ -1,40 +1,32 @@
-"""A server's memory shrinks again after a backlog has drained."""
+"""Memory that one of a node's threads has freed is available to the others."""
 
-import platform
+import subprocess
+import sys
 
 import pytest
-import redis
 
-from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 
-pytestmark = [
-    pytest.mark.system,
-    pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc"),
-]
+BUFFER_BYTES = 8 << 20
+PROGRAM = f"""
+import os, sys
+from concurrent.futures import ThreadPoolExecutor
+from respkv.config import Config
+from respkv.node.serve import serve
+from respkv.system import system
 
-CACHE_BYTES, JOB_BYTES = 64 << 20, 10_000
+def use_buffers(node):
+    threads = [ThreadPoolExecutor(1) for _ in range(8)]
+    before = system.resident_bytes()
+    for thread in threads:
+        thread.submit(lambda: len(os.urandom({BUFFER_BYTES}))).result()
+    print(system.resident_bytes() - before)
+    sys.exit()
+
+serve(Config(), begun=use_buffers)
+"""
 
 
-@pytest.mark.parametrize("purges", [False, True])
-def test_the_memory_of_a_drained_backlog_is_returned(purges, tmp_path):
-    with (
-        ServerProcess(tmp_path / "data", "--cache-memory", str(CACHE_BYTES)) as server,
-        redis.Redis(port=server.port) as client,
-    ):
-
-        def growth():
-            return client.info("memory")["used_memory_rss"] - before
-
-        before, batches = client.info("memory")["used_memory_rss"], CACHE_BYTES // JOB_BYTES // 100
-        for batch in range(batches):
-            client.rpush("jobs", *[b"x" * JOB_BYTES] * 100)
-            client.set(f"kept:{batch}", b"x" * 1_000)  # keeps the end of the heap in use
-        client.save()
-        assert growth() > CACHE_BYTES * 3 // 4
-        for _ in range(batches):
-            client.lpop("jobs", 100)
-        if purges:
-            assert client.memory_purge()
-            assert growth() < CACHE_BYTES // 2
-        wait_until(lambda: growth() < CACHE_BYTES // 2, lambda: f"it keeps {growth():,} bytes")
+def test_idle_threads_keep_no_buffers() -> None:
+    growth = subprocess.check_output([sys.executable, "-c", PROGRAM], timeout=60)
+    assert int(growth) < 3 * BUFFER_BYTES
