@@ -22,7 +22,7 @@ class LogRetention:
 
     def has_lagging_follower(self, index: int) -> bool:
         """Return whether a follower that responds lacks the entry `index`."""
-        return bool(self._followers_behind(index).keys() - self._replica.raft.silent_peers())
+        return bool(self._lagging_followers(index))
 
     def keeps_log(self, index: int) -> bool:
         """Return whether keeping the entries up to `index` is cheaper than sending a snapshot."""
@@ -42,8 +42,7 @@ class LogRetention:
         if used + replica.store.volume.file_bytes_min < self._peak_bytes * 3 // 4:
             self._peak_bytes, self._deletion_index = used, replica.applied_index
             self._progress_ms = replica.runtime.monotonic_ms()
-        behind, silent = self._followers_behind(self._deletion_index), replica.raft.silent_peers()
-        matches = {peer: match for peer, match in behind.items() if peer not in silent}
+        matches = self._lagging_followers(self._deletion_index)
         if matches != self._matches:
             self._matches, self._progress_ms = matches, replica.runtime.monotonic_ms()
 
@@ -55,6 +54,11 @@ class LogRetention:
             and waited_ms >= DELETION_WAIT_MS
             and bool(self._matches)
         )
+
+    def _lagging_followers(self, index: int) -> dict[int, int]:
+        """Like `_followers_behind`, without the followers that are silent."""
+        behind, silent = self._followers_behind(index), self._replica.raft.silent_peers()
+        return {peer: match for peer, match in behind.items() if peer not in silent}
 
     def _followers_behind(self, index: int) -> dict[int, int]:
         """Return the match index of each follower that lacks the entry `index`."""
