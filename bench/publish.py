@@ -14,9 +14,11 @@ from bench.__main__ import ROOT, install
 
 WORKLOADS = ("cache", "lock", "job queue", "BullMQ", "Celery")
 BACKLOG_JOBS = 1_000_000
+PLAIN_BUILD = "plain-build"  # the run whose baseline is the build of `pip install .`
 _ALONE = "--builds 'respkv compiled' --rounds 3"
 _PEERS = "--builds 'redis-server,valkey-server,respkv compiled' --rounds 3"
-_APPLICATIONS = f"{_PEERS} --workloads '{','.join(WORKLOADS)}' --log-share 0.25 --minutes 3"
+_WORKLOADS = f"--workloads '{','.join(WORKLOADS)}'"
+_APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 # What follows `python -m bench --only`, by folder of bench/results
 RUNS = {
     "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 5",
@@ -25,10 +27,12 @@ RUNS = {
     "applications": f"applications {_APPLICATIONS}",
     "applications-replicated": f"applications-replicated {_APPLICATIONS}",
     "applications-cluster": f"applications-cluster {_APPLICATIONS}",
+    PLAIN_BUILD: f"applications {_ALONE} {_WORKLOADS} --seconds 1",
     "throughput": f"throughput {_PEERS} --seconds 1.5",
     "cluster": f"cluster {_PEERS.replace(',respkv', ',etcd,respkv')} --seconds 2",
     "write-scaling": f"write-scaling {_ALONE}",
     "many-keys": f"many-keys {_PEERS} --keys 10000000",
+    "misses": f"misses {_PEERS} --seconds 1",
     "elements": f"elements {_PEERS}",
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
@@ -48,6 +52,7 @@ def main() -> int:
         type=Path,
         help="the `respkv` program of this tree, built with RESPKV_COMPILE=pgo",
     )
+    parser.add_argument("--plain", type=Path, help="the same, built with RESPKV_COMPILE=1")
     arguments = parser.parse_args()
     if unknown := set(arguments.runs) - RUNS.keys():
         parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(RUNS)}")
@@ -56,6 +61,9 @@ def main() -> int:
         program = arguments.compiled or Path(install(Path(scratch) / "release", "pgo"))
         for run in arguments.runs or RUNS:
             places = ["--compiled", str(program.absolute()), "--out", f"bench/results/{run}"]
+            if run == PLAIN_BUILD:
+                plain = arguments.plain or Path(install(Path(scratch) / "plain", "1"))
+                places += ["--baseline", str(plain.absolute())]
             if _module("bench", "--only", *shlex.split(RUNS[run]), *places):
                 failed.append(run)
     if failed:
