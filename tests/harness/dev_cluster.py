@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -44,11 +43,6 @@ def is_alive(pid: int) -> bool:
         return False
 
 
-def _restore_sighup() -> None:
-    """Restore SIGHUP: under nohup, the dev-cluster would inherit an ignored signal."""
-    signal.signal(signal.SIGHUP, signal.SIG_DFL)
-
-
 class DevCluster(Process):
     """A running dev-cluster, as a context manager that always stops it."""
 
@@ -66,7 +60,7 @@ class DevCluster(Process):
                 sys.executable, "-m", "respkv", "dev-cluster", "--port", str(self.port),
                 *self._http, *self._options,
             ],
-            stdout=subprocess.PIPE, text=True, env=environment(), preexec_fn=_restore_sighup,
+            stdout=subprocess.PIPE, text=True, env=environment(),
         )  # fmt: skip
         assert self.process.stdout is not None
         for line in self.process.stdout:
