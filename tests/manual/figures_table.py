@@ -19,8 +19,8 @@ from typing import Any, Final, NamedTuple
 from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE
 from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
 from bench.json_documents import TEXT
-from bench.publish import WORKLOADS
-from bench.report import COMPILED, ETCD, PURE, REDIS, VALKEY
+from bench.publish import BACKLOG_JOBS, PLAIN_BUILD, WORKLOADS
+from bench.report import BASELINE, COMPILED, ETCD, PURE, REDIS, VALKEY
 from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
 from tests.manual.generated import ROOT, replace_between
 
@@ -29,6 +29,10 @@ README: Final = ROOT / "README.md"
 PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
+ROUNDS_MIN: Final = 3
+ALWAYS: Final = "`appendfsync always`"
+EVERYSEC: Final = "`appendfsync everysec`"
+BY_MODE: Final = f"{EVERYSEC} when standalone, otherwise `always`"
 RESPKV_COLORS: Final = ("#1f62d0", "#12968c")
 PEER_COLORS: Final = ("#6b7280", "#9ca3af", "#cbd0d8")
 
@@ -48,8 +52,13 @@ class Cell(NamedTuple):
 
     def median(self) -> float:
         """Return the median over the rounds; raise KeyError if the run lacks the measurement."""
-        figures = {figure["name"]: figure for figure in _results(self.run)["figures"]}
-        return float(statistics.median(figures[self.figure]["rounds"][self.build]))
+        # The first of a name counts: a latency in ms is followed by its multiple of the limit.
+        figures = {figure["name"]: figure for figure in reversed(_results(self.run)["figures"])}
+        rounds = figures[self.figure]["rounds"][self.build]
+        assert len(rounds) >= ROUNDS_MIN, (
+            f"too few rounds of {self.figure!r}: repeat python -m bench.publish {self.run}"
+        )
+        return float(statistics.median(rounds))
 
 
 class Ratio(NamedTuple):
@@ -69,6 +78,7 @@ class Table(NamedTuple):
     """A generated table: its column headings, and the cells of each row by label."""
 
     page: Path
+    settings: str
     columns: tuple[str, ...]
     rows: dict[str, Sequence[Cell | Ratio]]
     plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
@@ -93,6 +103,21 @@ def _three_nodes(figure: str) -> list[Cell]:
 
 def _element(kind: str) -> list[Cell]:
     return _compared("elements", f"memory of an element: {kind}, 1,000,000")
+
+
+def _rows(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
+    """Return rows with one figure each, of respkv and of both peers."""
+    return {label: _compared(run, figure) for label, figure in figures.items()}
+
+
+def _backlog(kind: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
+    names = {label: f"{kind}, {BACKLOG_JOBS:,}: {figure}" for label, figure in figures.items()}
+    return _rows("backlog", names)
+
+
+def _excerpt(table: Table, rows: int) -> Table:
+    """Return the first rows of a table, for the README."""
+    return table._replace(page=README, rows=dict(list(table.rows.items())[:rows]))
 
 
 def _failover(fault: str, figure: str) -> list[Cell]:
@@ -123,6 +148,7 @@ def _cluster(workload: str) -> Ratio:
 
 _FAILOVER: Final = Table(
     PAGE,
+    ALWAYS,
     (
         "one failover under 16 writers",
         "respkv",
@@ -136,11 +162,95 @@ _FAILOVER: Final = Table(
     },
 )
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
+_ZONES: Final = Table(
+    PAGE,
+    f"{ALWAYS}, simulated delays",
+    ("clients in three zones", *_COMPARED),
+    _rows(
+        "zones",
+        {
+            "3,000 SETs/s: median, ms": "3,000 SETs/s: median",
+            "3,000 SETs/s: p99, ms": "3,000 SETs/s: p99",
+            "3,000 scripts/s: median, ms": "3,000 scripts/s: median",
+            "3,000 scripts/s: p99, ms": "3,000 scripts/s: p99",
+            "scripts/s of 32 clients": "scripts of 32 clients",
+            "SETs in a mix: median, ms": "SETs among 3,000 SETs, GETs and scripts/s: median",
+            "SETs in a mix: p99, ms": "SETs among 3,000 SETs, GETs and scripts/s: p99",
+        },
+    ),
+)
+_BACKLOG: Final = Table(
+    PAGE,
+    EVERYSEC,
+    (f"a list of {BACKLOG_JOBS:,} jobs of 1 KB", *_COMPARED),
+    _backlog(
+        "list of 1 KB jobs",
+        {
+            "peak memory without the page cache, MB": "running",
+            "restart after a save and `kill -9`, s": "restart",
+            "pipelined RPOPs/s, files in the page cache": "jobs taken from the page cache",
+            "pipelined RPOPs/s, files only on the device": "jobs taken from the device",
+            "CPU of LPUSH, µs": "CPU of LPUSH",
+        },
+    ),
+)
+_MISSES: Final = Table(
+    PAGE,
+    EVERYSEC,
+    ("CPU per request, µs", *_COMPARED),
+    {
+        label: _compared("misses", f"400,000 strings and hashes: {figure}, CPU")
+        for label, figure in {
+            "pipelined GET within respkv's cache": "GET -P 16 within the cache",
+            "pipelined GET beyond it": "GET -P 16 from the page cache",
+            "pipelined SET within the cache": "SET -P 16 within the cache",
+            "pipelined SET beyond it": "SET -P 16 beyond the cache",
+            "HGETALL, HSET and EXPIRE beyond it": "HGETALL, HSET and EXPIRE",
+        }.items()
+    },
+)
 TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
     "failover": _FAILOVER,
+    "zones-headline": _excerpt(_ZONES, 5),
+    "zones": _ZONES,
+    "backlog-headline": _excerpt(_BACKLOG, 3),
+    "backlog": _BACKLOG,
+    "backlog-types": Table(
+        PAGE,
+        EVERYSEC,
+        (f"{BACKLOG_JOBS:,} elements", *_COMPARED),
+        {
+            f"{name}: {label}": cells
+            for name, kind, write in (
+                ("stream", "stream, half pending", "XADD"),
+                ("sorted set", "delayed jobs", "ZADD"),
+                ("hash", "hash", "HSET"),
+            )
+            for label, cells in _backlog(
+                kind,
+                {
+                    "peak memory, MB": "running",
+                    "restart, s": "restart",
+                    f"CPU of {write}, µs": f"CPU of {write}",
+                },
+            ).items()
+        },
+    ),
+    "misses-headline": _excerpt(_MISSES, 4),
+    "misses": _MISSES,
+    "device": Table(
+        PAGE,
+        EVERYSEC,
+        ("CPU of a GET of 2 KB, µs", "respkv"),
+        {
+            source: [Cell("misses", f"200,000 values of 2 KB: GET {source}, CPU")]
+            for source in ("from the page cache", "from the device")
+        },
+    ),
     "headline": Table(
         README,
+        BY_MODE,
         (
             "relative to the better of Redis 8.8 and Valkey 9.1",
             "standalone: CPU",
@@ -150,11 +260,12 @@ TABLES: Final = {
         ),
         {
             name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
-            for name in ("cache", "job queue", "BullMQ")
+            for name in ("cache", "job queue", "BullMQ", "Celery")
         },
     ),
     "applications": Table(
         PAGE,
+        BY_MODE,
         (
             "workload",
             "standalone: CPU, µs",
@@ -173,8 +284,18 @@ TABLES: Final = {
             for name in WORKLOADS
         },
     ),
+    "plain-build": Table(
+        PAGE,
+        EVERYSEC,
+        ("standalone: CPU per unit, µs", "release build", "`pip install .`"),
+        {
+            name: [Cell(PLAIN_BUILD, _cpu(name).figure, build) for build in (COMPILED, BASELINE)]
+            for name in WORKLOADS
+        },
+    ),
     "standalone": Table(
         PAGE,
+        ALWAYS,
         ("requests/s", *_COMPARED),
         {
             "SET, no pipeline": _compared("throughput", "SET -P 1, always"),
@@ -186,6 +307,7 @@ TABLES: Final = {
     ),
     "three-nodes": Table(
         PAGE,
+        ALWAYS,
         ("SETs/s", "respkv replicated", "respkv cluster", REDIS, VALKEY, ETCD),
         {
             clients: _three_nodes(f"SET, 3 nodes, {clients}")
@@ -195,6 +317,7 @@ TABLES: Final = {
     ),
     "write-scaling": Table(
         PAGE,
+        ALWAYS,
         ("write capacity", "no pipeline", "pipeline of 16"),
         {
             f"{name} ÷ {base}": [
@@ -206,6 +329,7 @@ TABLES: Final = {
     ),
     "many-keys": Table(
         PAGE,
+        EVERYSEC,
         ("10,000,000 small keys", *_COMPARED),
         {
             label: _compared("many-keys", f"10,000,000 keys: {figure}")
@@ -217,6 +341,7 @@ TABLES: Final = {
     ),
     "memory": Table(
         PAGE,
+        EVERYSEC,
         ("bytes per element", *_COMPARED),
         {
             "hash field": _element("hash"),
@@ -229,6 +354,7 @@ TABLES: Final = {
     ),
     "large": Table(
         PAGE,
+        EVERYSEC,
         ("longest wait, ms", *_COMPARED),
         {
             name: _compared("large", f"longest wait beside {name} of 1,000,000")
@@ -237,6 +363,7 @@ TABLES: Final = {
     ),
     "search": Table(
         PAGE,
+        EVERYSEC,
         ("measurement", "respkv"),
         _single(
             "search",
@@ -247,11 +374,14 @@ TABLES: Final = {
                 "building that index, s": "100,000 documents: time to build the index",
                 "its memory, MiB": "100,000 documents: reported memory of the index",
                 "KNN with 384 dimensions: CPU, ms": "100,000 vectors: CPU of KNN 10",
+                "building an index of texts (50 words) and such vectors, s": "100,000 texts with vectors: time to build the index",
+                "restart with that index after a clean stop, s": "100,000 texts with vectors: restart until the index is built",
             },
         ),
     ),
     "other": Table(
         PAGE,
+        f"{ALWAYS} unless the row says otherwise",
         ("measurement", "respkv"),
         _single(
             "features",
@@ -262,12 +392,13 @@ TABLES: Final = {
                 "the same without it": "SET, 50 clients, pipelines of 16, feed off",
                 "HTTP GETs/s, 32 connections": "HTTP GET, 32 connections",
                 "HTTP PUTs/s": "HTTP PUT, 32 connections",
-                "start of the fixture `respkv_server`, ms": "respkv_server ready",
-                "start of `respkv_cluster`, ms": "respkv_cluster ready",
+                "start of the fixture `respkv_server` (`appendfsync no`), ms": "respkv_server ready",
+                "start of `respkv_cluster` (`appendfsync no`), ms": "respkv_cluster ready",
             },
         )
         | _single(
-            "production", {"SETs/s over TLS ÷ TCP, no pipeline": "rate of SET at -P 1 by TLS"}
+            "production",
+            {"SETs/s over TLS ÷ TCP, no pipeline (`everysec`)": "rate of SET at -P 1 by TLS"},
         )
         | _single(
             "tools",
@@ -305,12 +436,13 @@ def markdown(name: str) -> str:
     for label, cells in table.rows.items():
         lines.append(f"| {label} | {' | '.join(_number(cell.median()) for cell in cells)} |")
     versions = " and ".join(sorted({_results(run)["about"]["version"] for run in _runs(table)}))
+    caption = f"Release build of {versions}, {table.settings}"
     if table.page == README:
-        return "\n".join([f"Version {versions}:", "", *lines])
+        return "\n".join([*lines, "", f"{caption}."])
     if table.plot_title:
         lines += ["", f"![bar chart of the table]({PLOTS.name}/{name}.svg)"]
     reports = [f"[{run}](../bench/results/{run}/report.md)" for run in _runs(table)]
-    return "\n".join([*lines, "", f"Version {versions}: {', '.join(reports)}."])
+    return "\n".join([*lines, "", f"{caption}: {', '.join(reports)}."])
 
 
 def svg(table: Table) -> str:
