@@ -2,6 +2,7 @@
 
 import gc
 from collections import Counter
+from contextlib import contextmanager
 
 import pytest
 
@@ -17,12 +18,25 @@ COMMANDS = (
     "XREADGROUP GROUP group consumer STREAMS {k}stream >",
     "HSETEX {k}hash EX 1000 FIELDS 1 field value",
 )
-HOLD_DATA = ("respkv.keyspace.", "respkv.entry")
+HOLD_DATA = ("respkv.keyspace.", "respkv.entry", "respkv.replica.batch")
 
 
 def count_objects():
     counts = Counter(map(type, gc.get_objects()))
     return {kind: counts[kind] for kind in counts if str(kind.__module__).startswith(HOLD_DATA)}
+
+
+@contextmanager
+def no_data_left_in_cycles():
+    gc.collect()
+    gc.disable()
+    try:
+        yield
+        uncollected = count_objects()
+        gc.collect()
+        assert uncollected == count_objects()
+    finally:
+        gc.enable()
 
 
 def save(cluster, node):
@@ -44,16 +58,27 @@ def test_no_data_remains_in_a_reference_cycle(discard):
     with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
         node = cluster.leader_of(b"k")
         assert not any(isinstance(reply, Exception) for reply in node.pipeline(*COMMANDS))
-        gc.collect()
-        gc.disable()
-        try:
+        with no_data_left_in_cycles():
             discard(cluster, node)
             cluster.advance(5)
-            uncollected = count_objects()
-            gc.collect()
-            assert uncollected == count_objects()
-        finally:
-            gc.enable()
+
+
+@pytest.mark.slow
+def test_the_writes_between_scripts_of_distant_nodes_are_freed():
+    _of_other_tests = gc.get_objects()
+    script = b"EVAL \"return redis.call('INCR', 'counter')\" 0\r\n"
+    requests = [script, b"INCR counter\r\n", b"MULTI\r\nINCR counter\r\nEXEC\r\n"] * 5
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        for other in cluster.nodes:
+            cluster.delay(leader, other, 0.02)
+        clients = [(node.connect(), request) for request in requests for node in cluster.nodes]
+        with no_data_left_in_cycles():
+            for connection, request in clients:
+                connection.sendall(request)
+                cluster.advance(0.003)
+            cluster.advance(1)
+        assert leader.call("GET", "counter") == b"%d" % len(clients)
 
 
 @pytest.mark.slow

@@ -143,6 +143,7 @@ class Executor:
                 while not speculation.task.resume():  # a read in it may try to pause
                     pass
             else:
+                speculation.task.work = None  # it never runs, so it would keep its reference cycle
                 apply_entry(replica.keyspace, entry, None, None)
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
