@@ -112,13 +112,18 @@ def check_swapped_database(node: Any) -> None:
     assert node.execute_command("JSON.GET", "document") == b"[4]"
 
 
+class ClusterClient(redis.RedisCluster):
+    """Routes RESPKV.ONCE, which COMMAND does not list, by the command that it wraps."""
+
+    def determine_slot(self, *words: Any) -> Any:
+        return super().determine_slot(*(words[3:] if words[0] == "RESPKV.ONCE" else words))
+
+
 def check_retry_record(client: Any) -> None:
     """Assert that a repeated request gets its first reply, or has expired, and does not run."""
     words = ("RESPKV.ONCE", "kept", 1_790_000_000_000_000, "INCR", "once:raw")
-    is_cluster = isinstance(client, redis.RedisCluster)
-    options = {"target_nodes": client.get_node_from_key("once:raw")} if is_cluster else {}
     try:
-        assert client.execute_command(*words, **options) == 1
+        assert client.execute_command(*words) == 1
     except redis.ResponseError as error:
         assert "ONCEEXPIRED" in str(error), error
     assert client.get("once:raw") == b"1"
