@@ -105,14 +105,13 @@ def _element(kind: str) -> list[Cell]:
     return _compared("elements", f"memory of an element: {kind}, 1,000,000")
 
 
-def _rows(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
-    """Return rows with one figure each, of respkv and of both peers."""
-    return {label: _compared(run, figure) for label, figure in figures.items()}
+def _rows(run: str, pattern: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
+    """Return a row of respkv and both peers for each figure, whose name `pattern` completes."""
+    return {label: _compared(run, pattern.format(figure)) for label, figure in figures.items()}
 
 
 def _backlog(kind: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
-    names = {label: f"{kind}, {BACKLOG_JOBS:,}: {figure}" for label, figure in figures.items()}
-    return _rows("backlog", names)
+    return _rows("backlog", f"{kind}, {BACKLOG_JOBS:,}: {{}}", figures)
 
 
 def _excerpt(table: Table, rows: int) -> Table:
@@ -168,6 +167,7 @@ _ZONES: Final = Table(
     ("clients in three zones", *_COMPARED),
     _rows(
         "zones",
+        "{}",
         {
             "3,000 SETs/s: median, ms": "3,000 SETs/s: median",
             "3,000 SETs/s: p99, ms": "3,000 SETs/s: p99",
@@ -198,16 +198,17 @@ _MISSES: Final = Table(
     PAGE,
     EVERYSEC,
     ("CPU per request, µs", *_COMPARED),
-    {
-        label: _compared("misses", f"400,000 strings and hashes: {figure}, CPU")
-        for label, figure in {
+    _rows(
+        "misses",
+        "400,000 strings and hashes: {}, CPU",
+        {
             "pipelined GET within respkv's cache": "GET -P 16 within the cache",
             "pipelined GET beyond it": "GET -P 16 from the page cache",
             "pipelined SET within the cache": "SET -P 16 within the cache",
             "pipelined SET beyond it": "SET -P 16 beyond the cache",
             "HGETALL, HSET and EXPIRE beyond it": "HGETALL, HSET and EXPIRE",
-        }.items()
-    },
+        },
+    ),
 )
 TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
@@ -331,13 +332,14 @@ TABLES: Final = {
         PAGE,
         EVERYSEC,
         ("10,000,000 small keys", *_COMPARED),
-        {
-            label: _compared("many-keys", f"10,000,000 keys: {figure}")
-            for label, figure in {
+        _rows(
+            "many-keys",
+            "10,000,000 keys: {}",
+            {
                 "peak memory without the page cache, MB": "peak anonymous memory of all processes",
                 "restart after a save and `kill -9`, s": "from kill -9 to the first read",
-            }.items()
-        },
+            },
+        ),
     ),
     "memory": Table(
         PAGE,
