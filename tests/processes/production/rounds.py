@@ -7,8 +7,10 @@ producers. `backup follow` runs throughout. The workers stop for a while, so tha
 to several times the cache, and then drain it. Every accepted job must run, memory and disk use must
 return to their first levels, and a restore must equal the data. A shorter run has a smaller cache.
 
-One node is frozen but never killed, because a restart hides leaks. Celery's workers use that node:
-as with Redis, Celery loses a job if the connection breaks before the reply to its BRPOP arrives.
+One node is never killed, because a restart hides leaks. Celery's workers use that node: as with
+Redis, Celery loses a job if the connection breaks before the reply to its BRPOP arrives. A short run
+needs a small `snapshot-log-bytes`, and therefore does not freeze that node either: it would catch up
+by a snapshot, which closes the connections that wait for a write.
 """
 
 import argparse
@@ -24,6 +26,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench.harness import delays
+from respkv.replica.snapshots.threshold import CHECKPOINT_BYTES_MIN
 from tests.backup.tools import Follow, restore_into, run, succeed
 from tests.cluster.membership.admin import address
 from tests.harness.local_replicated import LocalReplicated
@@ -43,8 +46,9 @@ CATCH_UP_SECONDS_MAX = 300  # with a fixed snapshot-log-bytes, it may take a sna
 _IN_NAMESPACE = "RESPKV_TEST_IN_NAMESPACE"
 
 
-def distant_nodes(directory: Path, cache_bytes: int) -> LocalReplicated:
-    sizes = ("--cache-memory", str(cache_bytes), "--snapshot-log-bytes", str(cache_bytes // 2))
+def distant_nodes(directory: Path, cache_bytes: int, is_short: bool) -> LocalReplicated:
+    log_bytes = str(cache_bytes // 2) if is_short else "auto"
+    sizes = ("--cache-memory", str(cache_bytes), "--snapshot-log-bytes", log_bytes)
     options = (*sizes, "--cluster-announce-ip", delays.FAR, *delays.server_options())
     cluster = LocalReplicated(directory, *options, default_timeout=True)
     for node in cluster.nodes:
@@ -64,8 +68,10 @@ class Run:
         self._megabytes: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
         backlog_bytes = len(PROGRAMS) * 3 * RATE * JOB_BYTES * PHASES["growth"] * seconds
         self._cache_bytes = int(backlog_bytes / CACHES_IN_BACKLOG)
-        self._cluster = stack.enter_context(distant_nodes(directory, self._cache_bytes))
+        is_short = self._cache_bytes // 2 < CHECKPOINT_BYTES_MIN
+        self._cluster = stack.enter_context(distant_nodes(directory, self._cache_bytes, is_short))
         nodes, self._kept = self._cluster.nodes, self._cluster.followers()[0]
+        self._victims = [node for node in nodes if not (is_short and node is self._kept)]
         self._follow = stack.enter_context(Follow(directory / "backup", nodes[0].port))
         self._queues = [
             stack.enter_context(closing(JobQueue(name, directory, worker_nodes)))
@@ -108,7 +114,9 @@ class Run:
     def _inject_fault(self) -> None:
         cluster, rng = self._cluster, self._rng
         leader = cluster.leader()
-        victim = rng.choice([leader, rng.choice(cluster.nodes)])
+        victim = rng.choice(self._victims)
+        if leader in self._victims:
+            victim = rng.choice([leader, victim])
         is_kill = victim is not self._kept and rng.random() < 0.6
         self._faults[
             f"{'leader' if victim is leader else 'follower'}s {'killed' if is_kill else 'frozen'}"
