@@ -38,3 +38,19 @@ def test_the_memory_of_a_drained_backlog_is_returned(purges, tmp_path):
             assert client.memory_purge()
             assert growth() < CACHE_BYTES // 2
         wait_until(lambda: growth() < CACHE_BYTES // 2, lambda: f"it keeps {growth():,} bytes")
+
+
+def test_the_memory_of_a_replayed_log_is_returned(tmp_path):
+    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
+
+        def growth():
+            return client.info("memory")["used_memory_rss"] - before
+
+        before, log_bytes = client.info("memory")["used_memory_rss"], 48 << 20
+        for batch in range(log_bytes // JOB_BYTES // 100):
+            client.rpush("jobs", *[b"x" * JOB_BYTES] * 100)
+            client.set(f"kept:{batch}", b"x" * 1_000)
+        client.delete("jobs")
+        server.kill()
+        server.start()
+        wait_until(lambda: growth() < log_bytes // 4, lambda: f"it keeps {growth():,} bytes")
