@@ -348,6 +348,8 @@ class Process:
             if isinstance(router, Replica):
                 self.node.replica = router
             self.node.tracking.update_watching()
+            last_indexes = [each.raft.last_index for each in self.node.replicas()]
+            self.node.recovered_index = max(last_indexes, default=0)
             return
         recovering = recovering_replica(
             self._wal,

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
@@ -28,6 +29,17 @@ def test_the_ready_line_names_address_directory_and_index(tmp_path: Path) -> Non
     )
     assert expected in ready
     assert int(ready.rpartition(" ")[2]) > 0
+
+
+def test_the_ready_line_of_a_replicated_node_has_its_index(tmp_path: Path) -> None:
+    with LocalReplicated(tmp_path) as cluster:
+        node = cluster.leader()
+        for count in range(1, 21):
+            assert node.call("INCR", "a") == count
+        node.kill()
+        node.start()
+        node.wait(lambda: node.log_text().count("recovered index") == 2)
+        assert int(node.log_text().rpartition("recovered index")[2].split()[0]) >= 20
 
 
 def test_json_log_lines_are_objects_with_the_same_facts(tmp_path: Path) -> None:
