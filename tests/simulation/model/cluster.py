@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from respkv.cluster.topology import Topology
+from respkv.consensus.raft import BY_TRANSFER, FOLLOWER
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.core.reads import LONG_ON_FOLLOWER
@@ -198,6 +199,7 @@ class Cluster(Machines[SimulatedNode]):
             lost = sum(self.nodes[voter].is_lost for voter in voters)
             if len(replicas) + lost != len(voters):
                 raise Violation(f"partition {partition} has {len(replicas)} replicas")
+            self._finish_transfers()
             if len(self.leading(partition)) != 1:
                 raise Violation(f"after healing partition {partition} has no unique leader")
             deadline = self.world.now + SECOND  # an expiry sweep may be in flight
@@ -212,6 +214,19 @@ class Cluster(Machines[SimulatedNode]):
                 raise Violation(f"after healing the replicas of partition {partition} differ")
         if any(client.waits for client in self.clients):
             raise Violation("after healing a client still awaits a reply")
+
+    def _finish_transfers(self) -> None:
+        """Wait for the election of a leadership transfer, during which a partition has no leader."""
+        deadline = self.world.now + 100 * MILLISECOND
+        while self.world.now < deadline and any(
+            [
+                each.raft.election_trigger == BY_TRANSFER and each.raft.role != FOLLOWER
+                for partition in range(self.partitions)
+                if not self.leading(partition)
+                for each in self.replicas(partition)
+            ]
+        ):
+            self.world.run_until(self.world.now + MILLISECOND)
 
     def _check_files(self) -> None:
         deadline = self.world.now + 3 * SECOND  # a checkpoint or a deletion may be running
@@ -241,6 +256,7 @@ class Cluster(Machines[SimulatedNode]):
             self.world.run_until(self.world.now + 100 * MILLISECOND)
         client.stopped = True
         self.world.run_until(self.world.now + SECOND)
+        self._finish_transfers()
         for partition in range(self.partitions):
             if len(self.leading(partition)) != 1:
                 raise Violation(
