@@ -22,7 +22,7 @@ from respkv.replica.snapshots.saved_states import loading_state
 from respkv.steps import Steps, complete
 from respkv.storage.damage import damage_in
 from respkv.storage.manifest import read_manifest
-from respkv.storage.volume import FileSet, owner_of
+from respkv.storage.volume import FileSet, Volume, copies_of, owner_of
 
 
 def recovering_replica(
@@ -51,6 +51,7 @@ def recovering_replica(
     assert backing.store is not None
     file_set, damage = backing.store.file_set, None
     try:
+        _finish_publishing(file_set.volume, state)
         _remove_unused(file_set, state)
         keyspace = yield from loading_state(backing, state, databases)
     except (LogDamaged, OSError) as error:
@@ -93,6 +94,19 @@ def _keep_damaged(file_set: FileSet, state: SnapshotName) -> None:
     names = original_names(file_set.volume.fs, file_set.volume.directory)
     file_set.add_manifest(state.checkpoint, [at for at in names if owner_of(at) == file_set.owner])
     file_set.find_obsolete()
+
+
+def _finish_publishing(volume: Volume, state: SnapshotName) -> None:
+    """Make a lone mirror the manifest, if a crash may have come between their two renames.
+
+    The log refers to a checkpoint that early only if a snapshot file has the same state. The
+    scrubber writes a new mirror.
+    """
+    names = volume.fs.names(volume.directory)
+    manifest, mirror = copies_of(state.checkpoint)
+    if state.name in names and mirror in names and manifest not in names:
+        volume.fs.rename(volume.path(mirror), volume.path(manifest))
+        volume.fs.sync_directory(volume.directory)
 
 
 def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:

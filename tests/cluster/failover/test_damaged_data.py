@@ -285,3 +285,22 @@ def test_the_files_of_a_missing_manifest_are_deleted_after_the_repair(cluster):
     assert old_files
     assert not old_files & set(paths(node, ""))
     assert_repaired(cluster, node)
+
+
+def test_a_half_published_checkpoint_of_a_received_snapshot_is_not_damage(cluster):
+    node = cluster.followers()[0]
+    node.kill()
+    cluster.leader().call("SET", KEY, "new")
+    save(cluster)
+    cluster.start(node)
+    cluster._wait(lambda: "installed the leader's snapshot of partition 0" in node.log_text())
+    assert node.call("SAVE") == b"OK"
+    node.kill()
+    (snapshot,) = paths(node, "snapshot-0-")
+    manifest = snapshot.replace("snapshot-", "checkpoint-")
+    node.machine.disk.rename(manifest, manifest + ".new")  # only the mirror's rename was durable
+    cluster.start(node)
+    save(cluster)
+    assert node.call("GET", KEY) == b"new"
+    assert count(node, "damage_found") == 0
+    assert len(paths(node, "checkpoint-0-")) == len(paths(node, "mirror-checkpoint-0-")) == 1
