@@ -1,10 +1,13 @@
 """A server's memory shrinks again after a backlog has drained."""
 
+import multiprocessing
 import platform
 
 import pytest
 import redis
 
+from respkv.node.host.heap import HIGH_SECONDS, HeapTrimmer
+from respkv.system import system
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
@@ -54,3 +57,26 @@ def test_the_memory_of_a_replayed_log_is_returned(tmp_path):
         server.kill()
         server.start()
         wait_until(lambda: growth() < log_bytes // 4, lambda: f"it keeps {growth():,} bytes")
+
+
+def ticks_until_returned(bursts_bytes):
+    """Allocate and free each burst, and count the ticks until half of it has left the process."""
+    trimmer, kept, counts = HeapTrimmer(), [], []
+    for burst_bytes in bursts_bytes:
+        jobs = [b"x" * JOB_BYTES for _ in range(burst_bytes // JOB_BYTES)]
+        kept.append(jobs.pop())  # keeps the end of the heap in use
+        wanted, ticks = system.resident_bytes() - burst_bytes // 2, 0
+        del jobs
+        while system.resident_bytes() > wanted and ticks < 100:
+            trimmer.tick(0)
+            ticks += 1
+        counts.append(ticks)
+    return counts
+
+
+def test_small_bursts_after_a_backlog_are_returned_sooner_than_the_backlog():
+    with multiprocessing.get_context("spawn").Pool(1) as fresh_process:
+        backlog, *bursts = fresh_process.apply(
+            ticks_until_returned, [[CACHE_BYTES] + [4 << 20] * 9]
+        )
+    assert min(bursts) < backlog == HIGH_SECONDS
