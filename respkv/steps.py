@@ -4,7 +4,7 @@ Each step yields the number of input bytes it has processed. The generator's ret
 result.
 """
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any, Final, TypeVar
 
 Result = TypeVar("Result")
@@ -12,6 +12,8 @@ FREED_AT_ONCE: Final = 10_000
 Steps = Generator[int, None, Result]
 # Steps that may also yield a blocking call. A thread runs it, and the yield raises its OSError.
 Work = Generator[int | Callable[[], None], None, Result]
+# Work that yields the seconds for which it waits. With 0, it continues after the next input.
+Waits = Iterator[float]
 PAUSED: Final = -1  # work yields this while it waits for an event
 
 

@@ -58,7 +58,7 @@ MODULES = {
     "node/multiraft/": ("partitions",),
     "node/replicated/": ("message_inbox", "message_sequencer", "remote_session"),
     "node/routing/": ("fan_out", "reply_order", "router"),
-    "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers"),
+    "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),
     "node/stats/": ("counters",),
     "replica/": (
         *("admission", "batch", "client", "cluster_time", "log_writer"),

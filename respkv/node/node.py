@@ -44,9 +44,9 @@ from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.alarms import Alarms
-from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.node.runtime.loop import Loop, Timer
+from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.node.script_control import ScriptControl
 from respkv.node.search_service import SearchService
 from respkv.node.shared_settings import SharedSettings
@@ -89,9 +89,7 @@ class Node:
     whether the node has peers.
     """
 
-    # Set by `Process`.
-    backups: BackupService
-    checkpoints: CheckpointScheduler
+    # Set by `LifeCycle`: they need the node, or change while it loads.
     search: SearchService
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
@@ -104,6 +102,7 @@ class Node:
         runtime: NodeRuntime,
         run_id: str,
         clock: Callable[[], float],
+        memory_limit: MemoryLimit,
     ) -> None:
         """`run_id` identifies this process. `clock` returns seconds, and times commands."""
         self.config = config
@@ -186,9 +185,11 @@ class Node:
             lambda: self.users.rules,
         )
         self.script_control = ScriptControl(runtime, self.replicas, keyless)
-        self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
-        self.memory_limit = MemoryLimit(config, 0)  # `Process` knows the real one
+        self.long_replies = StreamedReplyScheduler(runtime)
+        self.memory_limit = memory_limit
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
+        self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
+        self.checkpoints = CheckpointScheduler(config, runtime, self.snapshot_managers)
         runtime.notifier = Notifier(self.pubsub, self._keys_changed)
         runtime.send_messages, runtime.on_end_of_turn = self._send_messages, self._end_turn
 
@@ -222,7 +223,7 @@ class Node:
         return self.search.startup_progress()
 
     def _send_messages(self) -> None:
-        if self.cluster is not None:
+        if self.cluster is not None and not self.runtime.has_failed:
             self.mode.send_messages()
 
     def _end_turn(self) -> None:

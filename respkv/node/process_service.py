@@ -7,7 +7,7 @@ from respkv.replica.snapshots.hooks import ChildExport
 
 
 class ProcessService(Protocol):
-    """The operations that need the operating system. `Process` and the simulator implement them."""
+    """The operations of `LifeCycle` that the node and its commands call."""
 
     @property
     def export_in_child(self) -> ChildExport | None:

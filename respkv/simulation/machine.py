@@ -1,31 +1,30 @@
-"""One simulated node: WAL, bootstrap, replicas and router on a faulty disk and a skewed clock."""
+"""One simulated machine: it boots, crashes and pauses a real node, and carries its messages."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from functools import partial
+from itertools import chain
 from typing import Any, ClassVar, Protocol
 
 from respkv.cluster.bootstrap import BootstrapRequest
 from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.join import Answer
+from respkv.config import Config
 from respkv.errors import CommandError
-from respkv.log.apply_marks import ApplyMarks
-from respkv.log.wal import Wal
-from respkv.node.cluster import coordinator as product
-from respkv.node.damage_watch import DamageWatch
-from respkv.node.disk_space import DiskSpace
-from respkv.node.disk_watch import DiskWatch
-from respkv.node.search.scheduler import SearchScheduler
-from respkv.replica.log_writer import LogWriter
+from respkv.keyspace.cache.cache import PAGE_BYTES
+from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
+from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.life_cycle import Environment, LifeCycle
+from respkv.node.node import Node
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.manager import (
-    SnapshotManager,
-)
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.simulation.host import DIRECTORY, PORT_BASE, Host
 from respkv.simulation.peers import Frame, SimulatedPeers
 from respkv.simulation.world import MILLISECOND, SECOND, Network, World
-from respkv.steps import Steps, finish
+from respkv.steps import Waits, finish
 
+CACHE_BYTES = (0, 2 << 10, 16 << 10, 64 << 20)  # each process draws one, so that replicas differ
+PAGE_LIMITS = ((0, 16), (2, 128), (8, 64), (ATTACHED_ELEMENTS, PAGE_BYTES))  # likewise
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
 LOG_CACHE_BYTES = 1 << 10  # a few entries, so that any lagging follower is served from disk
@@ -51,12 +50,18 @@ class ClusterNetwork(Protocol):
     ) -> None: ...
 
 
-class Member(product.ClusterCoordinator):
+class Member(ClusterCoordinator):
     """The real cluster coordinator, connected to the simulated network."""
 
-    def __init__(self, host: "Machine") -> None:
+    def __init__(self, host: "Machine", adopt: Callable[[Replica], None]) -> None:
         self._host = host
-        super().__init__(host.node, host.disk, DIRECTORY, host.adopt)
+        super().__init__(host.node, host.disk, DIRECTORY, adopt)
+
+    def listen(self) -> None:
+        pass
+
+    def announce_changes(self) -> None:
+        pass  # the simulated links have no handshake
 
     def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> Any:
         return SimulatedPeers(self.view, self._host)
@@ -69,14 +74,54 @@ class Member(product.ClusterCoordinator):
         self.network.links.pop(number, None)
 
 
+class SimulatedProcess(LifeCycle):
+    """The real life cycle of a node, on a simulated machine."""
+
+    def __init__(self, host: "Machine") -> None:
+        self._host = host
+        environment = Environment(
+            host.loop,
+            host,
+            host.disk,
+            DIRECTORY,
+            run_id=f"{host.id}",
+            login_token=f"token of {host.id}.{host.incarnation}",
+            clock=float,
+            segment_bytes=SEGMENT_BYTES,
+        )
+        super().__init__(host.config, environment)
+
+    def stop(self) -> None:
+        self._host.retire()
+
+    def spawn(self, work: Coroutine[object, object, None]) -> None:
+        work.close()
+        raise NotImplementedError("a simulated node has no asyncio loop")
+
+    def _new_coordinator(self) -> ClusterCoordinator:
+        return Member(self._host, self._adopt)
+
+    def _adopt(self, replica: Replica) -> None:
+        super()._adopt(replica)
+        if self._is_log_open:  # not the placeholder
+            self._host.replica_opened(replica)
+
+
 class Machine(Host):
-    """A simulated node. `incarnation` counts its starts; `booted` is true once it serves."""
+    """A simulated node. `incarnation` counts its starts; `booted` is true once it has replicas."""
 
     log_bytes_between_snapshots: ClassVar[int] = LOG_BYTES_BETWEEN_SNAPSHOTS
 
     def __init__(self, others: ClusterNetwork, number: int, options: dict[str, str]) -> None:
-        options = {"snapshot-log-bytes": f"{self.log_bytes_between_snapshots}", **options}
-        super().__init__(others.world, number, options)
+        super().__init__(others.world, number)
+        self.options = {
+            "snapshot-log-bytes": f"{self.log_bytes_between_snapshots}",
+            **options,
+            "port": f"{PORT_BASE + number}",
+        }
+        self.config = Config()
+        for name, text in self.options.items():
+            self.config.set(name, text, "simulation")
         self._others = others
         self.alive = False
         self.paused = False
@@ -85,23 +130,35 @@ class Machine(Host):
         self.stopped = False  # permanently
         self.incarnation = 0
         self.bootstrap_error = ""  # why bootstrap is not complete
-        self.member: Member
+        self.life_cycle: SimulatedProcess
+        self.node: Node
         self._delayed: list[Callable[[], object]] = []
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether the current process has no peers, and so no `member`."""
+        return self.life_cycle.cluster is None
+
+    @property
+    def member(self) -> ClusterCoordinator:
+        """The coordinator of a node with peers."""
+        assert self.life_cycle.cluster is not None
+        return self.life_cycle.cluster
 
     @property
     def snapshot_managers(self) -> dict[int, SnapshotManager]:
         """The snapshot managers by partition."""
-        return self.member.partitions.snapshot_managers
+        return {manager.partition: manager for manager in self.node.snapshot_managers()}
 
     @property
     def partitions(self) -> dict[int, Replica]:
         """The replicas by partition."""
-        return self.member.partitions.replicas
+        return {0: self.node.replica} if self.is_standalone else self.member.partitions.replicas
 
     @property
     def groups(self) -> dict[int, Replica]:
         """The replicas by partition, including that of the metadata group."""
-        return self.member.partitions.groups
+        return self.partitions if self.is_standalone else self.member.partitions.groups
 
     def replicas(self) -> list[Replica]:
         """Return the replicas on this node."""
@@ -111,48 +168,62 @@ class Machine(Host):
 
     def boot(self) -> None:
         """Start the process: recover from disk, bootstrap if necessary, and join the cluster."""
-        self.reset()
         self.incarnation += 1
+        self.reset()
         self.alive = True
         self.booted = self.paused = False
         self.bootstrap_error = ""
         self._delayed = []
         self.guard(self._boot)
 
+    def reset(self) -> None:
+        """Assemble a new process, with limits so small that a short run reaches them."""
+        super().reset()
+        pages, cache = divmod(self.rng.below(len(PAGE_LIMITS) * len(CACHE_BYTES)), len(CACHE_BYTES))
+        if "cache-memory" not in self.options:
+            self.config.set("cache-memory", f"{CACHE_BYTES[cache]}", "simulation")
+        self.life_cycle = SimulatedProcess(self)
+        self.node = self.life_cycle.node
+        volume, budget = self.storage.volume, self.storage.budget
+        volume.file_bytes_min, volume.buffer_bytes = 2 << 10, 256
+        budget.paged_elements, budget.page_bytes = PAGE_LIMITS[pages]
+
     def _boot(self) -> None:
         """Begin recovery. Peers' bootstrap requests are answered while the WAL is being read."""
-        opening = Wal.opening(self.disk, DIRECTORY, SEGMENT_BYTES)
-        next(opening)
-        self.apply_marks = ApplyMarks(self.disk, DIRECTORY)
-        self.member = Member(self)
-        self._disk_watch = DiskWatch(self.node)
-        self._disk_space = DiskSpace(self.node, SEGMENT_BYTES)
-        self._damage_watch = DamageWatch(self.node)
-        self.node.search = SearchScheduler(self.node, None)
-        self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
+        self.life_cycle.open_directory()
+        self.later(self.world.between(0, 10 * MILLISECOND), self._open)
 
-    def _open(self, opening: Steps[Wal]) -> None:
-        self.wal = finish(opening)
+    def _open(self) -> None:
+        finish(self.life_cycle.opening_log())
         self.wal.cache_bytes = LOG_CACHE_BYTES
-        self.log_writer = LogWriter(self.wal, self, True, self._disk_space.update_refusal)
-        self._bootstrap()
+        if self.is_standalone:
+            self._join()
+        else:
+            self._bootstrap()
 
     def _join(self) -> None:
-        member = self.member
-        member.load_topology()
-        self.number = member.view.own_number
-        finish(member.recover())
-        node = self.node
-        node.router = router = member.start()
-        if isinstance(router, Replica):
-            node.replica = router
-        member._follow_topology()
-        node.cluster = member
-        node.loading = False
-        node.update_guard()
+        if not self.is_standalone:
+            self.member.load_topology()
+            self.number = self.member.view.own_number
+        finish(self.life_cycle.starting_replicas())
         self.booted = True
         self._others.node_joined(self)
-        self.later(self.world.between(0, 100 * MILLISECOND), self._tick)
+
+    def replica_opened(self, replica: Replica) -> None:
+        """See a replica before it applies its first entry; a hook for subclasses."""
+
+    def shut_down(self) -> None:
+        """Stop gracefully, as on SIGTERM."""
+        life_cycle = self.life_cycle
+        self._wait_through(chain(life_cycle.ending_service(), life_cycle.closing_files()))
+
+    def _wait_through(self, waits: Waits) -> None:
+        seconds = None if self.has_failed else next(waits, None)
+        if seconds is not None:
+            self.loop.call_later(seconds, partial(self._wait_through, waits))
+        elif not self.has_failed:
+            self.world.count("clean stops")
+            self.crash(power_loss=False)
 
     def crash(self, power_loss: bool) -> None:
         """Stop immediately. A power loss also drops or tears unsynced writes."""
@@ -233,13 +304,13 @@ class Machine(Host):
                 answers[position] = answer
                 missing.discard(position)
                 if not missing:
-                    self._answered(questions, answers)
+                    self._round_answered(questions, answers)
 
         for position, (_, port) in enumerate(bootstrapper.peers):
             self._others.ask(self, port - PORT_BASE, argv, partial(on_answer, position))
             self.later(ANSWER_TIMEOUT, partial(on_answer, position, None))
 
-    def _answered(self, questions: Any, answers: list[Answer]) -> None:
+    def _round_answered(self, questions: Any, answers: list[Answer]) -> None:
         try:
             question = questions.send(answers)
         except StopIteration as end:
@@ -289,7 +360,7 @@ class Machine(Host):
 
     def receive(self, frame: Frame) -> None:
         """Handle a frame from a peer."""
-        if self.booted:
+        if self.booted and not self.is_closed:
             for partition, message in frame.messages:
                 # Not addressed to a member that this one replaced
                 if message.recipient == self.number:
@@ -297,21 +368,3 @@ class Machine(Host):
 
     def digest_computed(self, partition: int, index: int, digest: str) -> None:
         """See the digest of a checkpoint before the other replicas do; a hook for subclasses."""
-
-    def _tick(self) -> None:
-        self.later(100 * MILLISECOND * 1000 // self.speed_per_mille, self._tick)
-        if self.log_writer.idle:
-            self.log_writer.seal()
-        else:
-            self.request_end_of_turn()  # retry writes that failed on a full disk
-        self._disk_watch.tick()
-        self._damage_watch.tick()
-        self.member.tick(self._disk_watch.is_stalled)
-        self.node.users.poll()
-        self._disk_space.tick()
-        self.world.count("disks full", bool(self.node.write_refusal))
-        self.node.checkpoints.tick()
-        self.storage.tick(self.cache_bytes)
-        self._disk_space.replenish_spares()
-        self.node.search.tick()
-        self.node.close_answered()

@@ -36,7 +36,7 @@ class Machines(Generic[Kind]):
     def node_joined(self, node: Kind) -> None:
         """Open the links between a node that has just started and its running peers."""
         self.world.count("nodes joined")
-        for number in node.member.network.links:
+        for number in () if node.is_standalone else node.member.network.links:
             other = self.nodes[self.machine_of[number]]
             is_there = other.booted and other.number == number
             node.member.partitions.peer_state(number, is_there)

@@ -5,6 +5,7 @@ from typing import Protocol
 from respkv.cluster.view import ClusterView
 from respkv.network.peer.protocol import PeerCounters
 from respkv.replica.protocol.codec import PeerMessage
+from respkv.steps import Waits
 
 
 class Frame:
@@ -103,6 +104,10 @@ class SimulatedPeers:
         for number in self.links:
             if recipient in (0, number):
                 self._wires.publish(number, channel, message)
+
+    def draining(self) -> Waits:
+        """Wait for nothing: a resumed machine handles its frames in the order of their arrival."""
+        return iter(())
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
         """Return an empty list: there are no sockets."""

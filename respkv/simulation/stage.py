@@ -55,7 +55,10 @@ class ScenarioCluster(Machines[Machine]):
             Violation: the cluster has not recovered `SETTLING` after the last fault.
         """
         nodes = self.nodes.values()
-        if all(node.booted and node.member.partitions.knows_leaders() for node in nodes):
+        if all(
+            node.booted and not node.node.loading and node.member.partitions.knows_leaders()
+            for node in nodes
+        ):
             seen = {tuple(node.member.view.leaders) for node in nodes}
             if len(seen) == 1 and all(each.serving for node in nodes for each in node.led):
                 return True
@@ -97,11 +100,6 @@ class ScenarioCluster(Machines[Machine]):
         for wire in self._wires:
             if node in (None, wire.machine):
                 wire.reset()
-
-    def node_joined(self, node: Machine) -> None:
-        """Set up the parts of a node that only client commands need."""
-        super().node_joined(node)
-        node.node.tracking.update_watching()
 
     def node_died(self, node: Machine, power_loss: bool) -> None:
         """Reset the node's client connections, and schedule its restart."""

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from respkv.config import ConfigError
-from respkv.simulation.host import Host
+from respkv.simulation.machine import Machine
+from respkv.simulation.machines import Machines
 from respkv.simulation.world import World
 
 CLOSED = {b"default": b"off -@all", b"admin": b"on nopass ~* &* +@all"}
@@ -14,7 +15,9 @@ CLOSED = {b"default": b"off -@all", b"admin": b"on nopass ~* &* +@all"}
 def start(file: Path, text: str, stored: dict[bytes, bytes], **options: str) -> bool:
     """Return whether a node with these stored users and this aclfile requires a password."""
     file.write_text(text)
-    users = Host(World(1), 1, {"aclfile": str(file), **options}).node.users
+    machine = Machine(Machines(World(1), 1), 1, {"aclfile": str(file), **options})
+    machine.reset()
+    users = machine.node.users
     users.load_at_startup(stored)
     return users.requires_password
 

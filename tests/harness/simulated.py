@@ -20,8 +20,8 @@ from respkv.log.damage import ForeignDirectory
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.scripts import engine
 from respkv.simulation import patches
-from respkv.simulation.host import PAGE_LIMITS, PORT_BASE
-from respkv.simulation.machine import DIRECTORY, Machine
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.machine import DIRECTORY, PAGE_LIMITS, Machine
 from respkv.simulation.machines import Machines, addresses_of
 from respkv.simulation.peers import Frame
 from respkv.simulation.stage import FIRST_CLIENT_PORT
@@ -48,7 +48,6 @@ class _Machine(Machine):
         self.log: list[str] = []
         self._network = network
         self.may_exit = False  # if set, a refusal to start is expected and only stops this node
-        self.options = {**options, "port": str(PORT_BASE + number)}
         self._engine: engine.Engine | None = None
         self._clock_checks = (0, 0)  # clock checks: at which time, and how many
 
@@ -119,10 +118,6 @@ class _Network(Machines[_Machine]):
             VirtualSocket(machine, FIRST_CLIENT_PORT + len(self._sockets), seconds)
         )
         return self._sockets[-1]
-
-    def node_joined(self, node: _Machine) -> None:
-        super().node_joined(node)
-        node.node.tracking.update_watching()
 
     def node_died(self, node: _Machine, power_loss: bool) -> None:
         super().node_died(node, power_loss)

@@ -84,7 +84,7 @@ def test_a_stall_while_a_segment_is_opened_counts_as_a_sync_in_flight():
         assert not rolled
         assert not machine.log_writer.idle
         group.advance(3)
-        assert machine._disk_watch.is_stalled
+        assert "disk_stalled" in machine.node.alarms.active
         group.advance(3)
         assert rolled
-        assert not machine._disk_watch.is_stalled
+        assert not machine.node.alarms.active

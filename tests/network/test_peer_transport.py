@@ -678,7 +678,7 @@ async def test_frame_with_a_corrupted_length_times_out(
             received = node.network.counters.bytes_received
             raw.writer.write(begun)
             while node.network.counters.bytes_received == received:
-                await node.network.drain()
+                await drain(node)
         assert await raw.frame() is None
     assert "timed out waiting for the end of a frame" in cluster.monitor.lines[0]
 
@@ -697,6 +697,11 @@ async def test_message_with_a_wrong_sender_or_recipient_is_refused(
     assert node.inbox == []
 
 
+async def drain(node: Node) -> None:
+    for seconds in node.network.draining():
+        await asyncio.sleep(seconds)
+
+
 async def test_drain_reads_messages_that_arrived_while_the_node_was_paused(
     cluster: Cluster,
 ) -> None:
@@ -708,7 +713,7 @@ async def test_drain_reads_messages_that_arrived_while_the_node_was_paused(
         descriptor = raw.writer.get_extra_info("socket").fileno()
         with socket.socket(fileno=os.dup(descriptor)) as direct:
             direct.sendall(b"".join(queue.pop_frames(1 << 20)))  # the loop does not run meanwhile
-        await node.network.drain()
+        await drain(node)
         assert node.delivered == [("heartbeat", number) for number in range(10)]
 
 

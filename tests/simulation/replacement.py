@@ -29,6 +29,8 @@ SHOWN = ("members lost", "replacements decided", "leaders", "snapshots installed
 class ReplacementCluster(Cluster):
     """A cluster whose operator replaces each member that loses its disk."""
 
+    needs_peers = True
+
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         self.faults.wipes = self.faults.with_bit_flips = False

@@ -18,6 +18,7 @@ MUST_HAPPEN = (
     "compactions",
     "evicted values read",
     "nodes joined",
+    "standalone starts",
     "bootstrap requests",
     "bootstraps refused",
     "crashes during bootstrap",

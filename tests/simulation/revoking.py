@@ -165,6 +165,8 @@ class Caller(Sender):
 class RevocationCluster(Cluster):
     """A cluster with these clients in addition to the usual ones."""
 
+    needs_peers = True
+
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         admin, loader = Admin(self), FunctionLoader(self)

@@ -108,6 +108,8 @@ def test_an_announced_node_id_survives_a_kill_and_then_a_power_loss(seed: int) -
 class InterruptedCluster(Cluster):
     """Calls `interrupt` at bootstrap request number `at`."""
 
+    needs_peers = True
+
     at = -1
     asked = 0
     interrupt: Callable[["InterruptedCluster", SimulatedNode, int], None]

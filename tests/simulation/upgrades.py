@@ -23,6 +23,8 @@ STATUS_FIELDS = 7  # in a bootstrap reply of the earlier release
 class UpgradedCluster(DataCluster):
     """A cluster whose nodes reply to bootstrap requests as the earlier release does."""
 
+    needs_peers = True
+
     def ask(
         self,
         requester: SimulatedNode,

@@ -34,6 +34,7 @@ from respkv.network.peer.send_queue import CHUNK, MESSAGES, message_bounds
 from respkv.network.peer.tls import PeerTls, accepting
 from respkv.network.resolver import NameResolver, Resolve
 from respkv.replica.protocol.codec import PeerMessage, decode_message
+from respkv.steps import Waits
 from respkv.wire.frames import ChunkJoiner
 
 DRAIN_ROUNDS_MAX: Final = 64  # each reads a slice of every connection; clients wait meanwhile
@@ -314,12 +315,12 @@ class PeerNetwork:
                 link.flush()
             self._unflushed.clear()
 
-    async def drain(self) -> None:
+    def draining(self) -> Waits:
         """Read the backlog that peers sent while this process was paused."""
         for _ in range(DRAIN_ROUNDS_MAX):
             received = self.counters.bytes_received
             for _ in range(2):  # one turn polls the sockets, and the next one reads them
-                await asyncio.sleep(0)
+                yield 0.0
             if self.counters.bytes_received == received:
                 return
 

@@ -1,20 +1,16 @@
 """Schedules streamed replies: one slice of a few milliseconds between turns, round-robin."""
 
 from collections import deque
-from collections.abc import Callable
 
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop
-from respkv.replica.runtime import Runtime
+from respkv.node.runtime.node_runtime import NodeRuntime
 
 
 class StreamedReplyScheduler:
     """The queue of clients that have a streamed reply in flight, and can accept more of it."""
 
-    def __init__(self, loop: Loop, runtime: Runtime, fail: Callable[[BaseException], None]) -> None:
-        self._loop = loop
+    def __init__(self, runtime: NodeRuntime) -> None:
         self._runtime = runtime
-        self._fail = fail
         self._ready: deque[Session] = deque()
         self._began_ms = 0
 
@@ -27,7 +23,7 @@ class StreamedReplyScheduler:
         """Schedule the next slice of this client's streamed reply."""
         self._ready.append(client)
         if len(self._ready) == 1:
-            self._loop.call_soon(self._run_slice)
+            self._runtime.call_after_input(self._run_slice)
 
     def has_time(self) -> bool:
         """Return whether the current slice has time left."""
@@ -36,14 +32,9 @@ class StreamedReplyScheduler:
     def _run_slice(self) -> None:
         client = self._ready[0]
         self._began_ms = self._runtime.monotonic_ms()
-        try:
-            has_more = client.send_some()
-        # A fatal error, which `error_reply` does not turn into a reply
-        except BaseException as error:
-            self._fail(error)
-            return
+        has_more = client.send_some()
         self._ready.popleft()
         if has_more:
             self._ready.append(client)
         if self._ready:
-            self._loop.call_soon(self._run_slice)
+            self._runtime.call_after_input(self._run_slice)

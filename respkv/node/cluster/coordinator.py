@@ -606,10 +606,6 @@ class ClusterCoordinator:
         self.partitions.end_turn()
         self.splits.advance()
 
-    async def drain(self) -> None:
-        """Read what peers sent while this process was suspended, before the next tick counts."""
-        await self.network.drain()
-
     def _handle_introduction(
         self, node_id: str, introduction: bytes, connected: bytes, host: str
     ) -> None:

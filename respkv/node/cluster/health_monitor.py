@@ -7,7 +7,6 @@ linearizable read completes promptly on each of its replicas. A follower cannot 
 own state, as heartbeats carry no commit index beyond what the follower holds.
 """
 
-import asyncio
 from typing import Final
 
 from respkv.commands.table import resolve
@@ -19,6 +18,7 @@ from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.stats.readiness import CATCHING_UP, NO_LEADER, NO_QUORUM
 from respkv.replica.replica import Replica
+from respkv.steps import Waits
 from respkv.wire.reply import OK, Reply
 
 # Election timeouts without a leader until a partition is unavailable. With a quorum in reach there
@@ -76,10 +76,10 @@ class HealthMonitor:
             self._check_replicas()
         self._update_readiness()
 
-    async def replay(self) -> None:
-        """Return once the replicas that have a leader have applied the log they hold now.
+    def replaying(self) -> Waits:
+        """Wait until the replicas that have a leader have applied the log they hold now.
 
-        Also return when they make no progress, so that a node never stays in LOADING for lack of a
+        Also end when they make no progress, so that a node never stays in LOADING for lack of a
         quorum.
         """
         runtime, readiness = self._node.runtime, self._node.readiness
@@ -91,7 +91,7 @@ class HealthMonitor:
                 left_before, progress_ms = left, runtime.monotonic_ms()
             elif runtime.monotonic_ms() - progress_ms > REPLAY_STALLED_MS:
                 break
-            await asyncio.sleep(REPLAY_POLL_SECONDS)
+            yield REPLAY_POLL_SECONDS
         readiness.is_replaying = False
 
     @property

@@ -16,7 +16,7 @@ from respkv.consensus.reconfiguration import next_configuration
 from respkv.errors import NotLeader, NotReady
 from respkv.node.multiraft.cluster_file import DeletedReplicaState, Membership
 from respkv.node.multiraft.partitions import Partitions
-from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
 

@@ -458,7 +458,7 @@ class Connection(Dispatcher):
             self._send(data)
 
     def _send(self, data: bytes) -> None:
-        if self._writer is None or not self._writer.send(data):
+        if self._writer is None or self.node.runtime.has_failed or not self._writer.send(data):
             return
         self.node.stats.output_bytes += len(data)
         self.node.stats.socket_writes += 1

@@ -1,23 +1,22 @@
 """Transfers leadership away from this node before it stops, and while its disk is unusable."""
 
-import asyncio
 import logging
-import time
 from typing import Final
 
 from respkv.consensus.raft import LEADER
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
-from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.steps import Waits
 
 logger = logging.getLogger("respkv")
 
-TRANSFER_SECONDS: Final = 2.0
+TRANSFER_MS: Final = 2_000
 TRANSFER_STEP_SECONDS: Final = 0.01
 TRANSFER_STEPS: Final = 20  # steps spent on one follower before the next is tried
-REDIRECTING_SECONDS: Final = 1.0  # how long a stopping node redirects its clients, at most
-REDIRECTING_QUIET_SECONDS: Final = 0.2  # redirecting ends after this long without a request
+REDIRECTING_MS: Final = 1_000  # how long a stopping node redirects its clients, at most
+REDIRECTING_QUIET_MS: Final = 200  # redirecting ends after this long without a request
 REDIRECTING_STEP_SECONDS: Final = 0.005
 ATTEMPT_TICKS: Final = 3  # ticks spent on one follower while the disk is full or stalled
 RETRY_TICKS: Final = 100  # until followers that declined are asked again
@@ -34,19 +33,19 @@ class LeadershipTransfer:
         self._problem_ticks = 0
         self._has_warned = False
 
-    async def before_stop(self) -> None:
-        """Transfer all leadership before shutdown, for at most `TRANSFER_SECONDS`."""
+    def before_stop(self) -> Waits:
+        """Transfer all leadership before shutdown, for at most `TRANSFER_MS`."""
         self._is_stopping = True
         for replica in self._partitions.groups.values():
             replica.raft.may_lead = False
             replica.raft.declined.clear()
             if not replica.script_has_written:
                 replica.end_script()
-        deadline = time.monotonic() + TRANSFER_SECONDS
-        steps = 0
-        while time.monotonic() < deadline and self._transfer_leadership(steps // TRANSFER_STEPS):
+        now_ms = self._runtime.monotonic_ms
+        deadline_ms, steps = now_ms() + TRANSFER_MS, 0
+        while now_ms() < deadline_ms and self._transfer_leadership(steps // TRANSFER_STEPS):
             steps += 1
-            await asyncio.sleep(TRANSFER_STEP_SECONDS)
+            yield TRANSFER_STEP_SECONDS
 
     def tick(self, disk_is_stalled: bool) -> None:
         """Transfer leadership to followers while this node's disk is full or stalled.
@@ -108,16 +107,16 @@ class LeadershipTransfer:
         return is_transferring
 
 
-async def redirect_clients_before_stop(node: Node, router: ClusterRouter | None) -> None:
+def redirect_clients_before_stop(node: Node, router: ClusterRouter | None) -> Waits:
     """Keep redirecting clients until they have found the new leaders, for at most a second."""
     if router is None:
         return
-    deadline = time.monotonic() + REDIRECTING_SECONDS
-    quiet_until = time.monotonic() + REDIRECTING_QUIET_SECONDS
+    now_ms = node.runtime.monotonic_ms
+    deadline_ms, quiet_until_ms = now_ms() + REDIRECTING_MS, now_ms() + REDIRECTING_QUIET_MS
     redirections = router.redirections
-    while node.clients and time.monotonic() < min(deadline, quiet_until):
-        await asyncio.sleep(REDIRECTING_STEP_SECONDS)
+    while node.clients and now_ms() < min(deadline_ms, quiet_until_ms):
+        yield REDIRECTING_STEP_SECONDS
         are_idle = all([client.is_answered for client in node.clients.values()])
         if router.redirections != redirections or not are_idle:
             redirections = router.redirections
-            quiet_until = time.monotonic() + REDIRECTING_QUIET_SECONDS
+            quiet_until_ms = now_ms() + REDIRECTING_QUIET_MS

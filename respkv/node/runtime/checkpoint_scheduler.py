@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.config import Config
-from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.replica.snapshots.checkpointer import Reason
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import SnapshotManager

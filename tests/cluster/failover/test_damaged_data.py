@@ -15,7 +15,7 @@ KEY, VALUE = b"key:7", DATA[b"key:7"]
 
 def set_cache(cluster: SimulatedCluster, size: int) -> None:
     for node in cluster.nodes:
-        node.machine.cache_bytes = size
+        node.machine.config.set("cache-memory", f"{size}", "test")
     cluster.advance(0.3)
 
 

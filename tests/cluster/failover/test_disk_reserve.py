@@ -91,7 +91,7 @@ def cold_hashes(cluster: SimulatedReplicatedCluster, count: int) -> list[str]:
     keys = [f"hash:{number}" for number in range(count)]
     cluster.use_default_page_limits()
     for node in cluster.nodes:
-        node.machine.cache_bytes = 20_000
+        node.machine.config.set("cache-memory", "20000", "test")
     for key in keys:
         cluster.leader().call("HSET", key, "body", VALUE)
     cluster.advance(0.3)

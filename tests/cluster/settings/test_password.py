@@ -30,7 +30,7 @@ def accepted(cluster: SimulatedCluster, password: str) -> list[bool]:
 def stored_bytes(node: SimulatedNode) -> bytes:
     disk = node.machine.disk
     files = [disk.open(f"{DIRECTORY}/{name}") for name in disk.names(DIRECTORY)]
-    return node.machine.stored_settings + b"".join(f.read_at(0, f.size()) for f in files)
+    return b"".join(f.read_at(0, f.size()) for f in files)
 
 
 def test_the_password_protects_every_node_and_is_stored_as_a_hash(
@@ -121,11 +121,11 @@ def test_a_transaction_changes_the_password_only_if_that_commits() -> None:
 def test_the_password_survives_a_log_that_has_lost_it() -> None:
     with SimulatedReplicatedCluster() as cluster:
         assert call(cluster.nodes[0], "CONFIG SET requirepass new") == b"OK"
-        stored = cluster.nodes[0].machine.stored_settings
+        stored = cluster.nodes[0].machine.life_cycle.stored_settings()
     with SimulatedReplicatedCluster() as cluster:  # as after a power cut with appendfsync no
         for node in cluster.nodes:
+            node.machine.life_cycle.persist_settings(stored)
             node.kill()
-            node.machine.stored_settings = stored
         restart(*cluster.nodes)
         wait_until(lambda: call(cluster.nodes[0], "CONFIG SET timeout 70", "new") == b"OK")
         restart(*cluster.nodes)

@@ -122,7 +122,7 @@ def test_snapshots_keep_the_options() -> None:
             assert leader.call("SET", "key", "x" * 8000) == b"OK"
             cluster.advance(0.2)
         for node in cluster.nodes:
+            node.machine.life_cycle.persist_settings(b"")
             node.kill()
-            node.machine.stored_settings = b""
         restart(*cluster.nodes)
         assert timeouts(cluster) == ["200"] * 3

@@ -3,7 +3,7 @@
 import asyncio
 
 from respkv.clock import SeededRng
-from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.asyncio_runtime import AsyncioRuntime
 from respkv.node.runtime.fsync import Syncer
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
@@ -13,7 +13,8 @@ from tests.replica.one_voter import OneVoter
 
 def runtime_with(syncer):
     wal = OneVoter(FaultyDisk(SeededRng(1))).replica.log_writer.wal
-    runtime = NodeRuntime(asyncio.get_running_loop(), wal, syncer)
+    runtime = AsyncioRuntime(asyncio.get_running_loop(), syncer)
+    runtime.wal = wal
     runtime.log_writer = LogWriter(wal, runtime, wait_for_sync=False, when_full=lambda: None)
     runtime.send_messages = lambda: None
     return runtime

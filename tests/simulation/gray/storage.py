@@ -1,11 +1,9 @@
 """Logs, keyspaces and directories that are behind, discarded or not the node's own."""
 
 import copy
-from collections.abc import Callable
 
 from hiredis import ReplyError
 
-from respkv.simulation.host import SimulatedStreamedReplies
 from respkv.simulation.machine import LOG_CACHE_BYTES
 from respkv.simulation.machines import addresses_of
 from tests.harness.long_threshold import lowered_threshold
@@ -15,14 +13,6 @@ from tests.simulation.gray.probe import CLOSED, NO_REPLY
 REPORTED_MS = 1200  # nodes report their synced log position once a second
 EXIT_MS = 1000
 IN_FLIGHT_BYTES = 4 << 10  # the workload's entries that are not yet durable and committed
-
-
-class SlowStreamedReplies(SimulatedStreamedReplies):
-    """Leaves time for a script to run between two slices of a streamed reply."""
-
-    def call_soon(self, call: Callable[[], object]) -> None:
-        """Schedule the next slice."""
-        self.call_later(0.02, call)
 
 
 def write_until_snapshots(cluster: GrayCluster) -> None:
@@ -58,7 +48,7 @@ def lagging_follower(cluster: GrayCluster) -> None:
 def discarded_keyspace(cluster: GrayCluster) -> None:
     """A leader is deposed with an uncommitted script, while it streams a SORT with lookups."""
     leader, items = cluster.leader(), cluster.world.between(2, 50)
-    leader.node.long_replies = SlowStreamedReplies(leader)
+    leader.slice_gap_us = (20_000, 20_000)  # a script runs between two slices of the reply
     cluster.call("SET value clean")
     cluster.connect(leader).call("RPUSH list" + " value" * items)
     reader, writer = cluster.connect(leader), cluster.connect(leader)

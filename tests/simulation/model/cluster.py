@@ -35,11 +35,17 @@ Shape = tuple[int, int, int]
 # (nodes, partitions, databases). With five nodes, some have no replica of a given partition. Two
 # databases select replicated mode, in which any node accepts any command.
 SHAPES = ((3, 4, 1), (3, 1, 2), (3, 4, 1), (5, 4, 1), (3, 2, 1), (5, 1, 2))
+STANDALONE = (1, 1, 2)
 FEW_PARTITIONS = ((3, 1, 2), (3, 1, 2), (3, 2, 1))  # for profiles whose faults target one leader
 
 REPLACED_CLIENTS = 3  # key-value clients that are replaced by blocking clients
 
 LEADER_PROFILES = ("depositions", "stalls", "amnesia")
+
+
+def is_standalone(seed: int) -> bool:
+    """Return whether a seed runs a standalone server. 13 divides no other cycle."""
+    return seed % 13 < 3 and profile_of(seed) not in LEADER_PROFILES
 
 
 class Cluster(Machines[SimulatedNode]):
@@ -49,11 +55,18 @@ class Cluster(Machines[SimulatedNode]):
     `calm` cluster has no random faults and only the key-value workload.
     """
 
+    needs_peers = False  # otherwise some seeds run a standalone server
+
     def __init__(
         self, seed: int, spares: int = 0, shapes: Sequence[Shape] = (), calm: bool = False
     ) -> None:
         world = World(seed)
         is_shape_free = not (shapes or calm)
+        self.is_standalone = (
+            is_shape_free and not (spares or self.needs_peers) and is_standalone(seed)
+        )
+        if self.is_standalone:
+            shapes, is_shape_free = [STANDALONE], False
         shapes = shapes or (FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES)
         self.size, partitions, self.databases = shapes[world.rng.below(len(shapes))]
         super().__init__(world, self.size + spares)
@@ -173,7 +186,8 @@ class Cluster(Machines[SimulatedNode]):
     def _check(self) -> None:
         for node in self.nodes.values():
             node.count_events()
-        self.splits.check_ended()
+        if not self.is_standalone:
+            self.splits.check_ended()
         if self.with_repairs:
             self.repairs.check_ended()
         self._check_healed()
@@ -187,14 +201,18 @@ class Cluster(Machines[SimulatedNode]):
         self._check_histories()
 
     def _check_healed(self) -> None:
-        members = [self.machine_of[number] for number in self.topology().members]
+        if self.is_standalone:
+            members, voters_of = [1], {0: [1]}
+        else:
+            members = [self.machine_of[number] for number in self.topology().members]
+            voters_of = {at: each.target() for at, each in self.topology().placements.items()}
         for node in [self.nodes[machine_id] for machine_id in members]:
             if node.booted == node.is_lost:
                 raise Violation(
                     f"after healing node {node.id} is {'lost but up' if node.booted else 'down'}"
                 )
-        for partition, placement in self.topology().placements.items():
-            voters = [self.machine_of[number] for number in placement.target()]
+        for partition, numbers in voters_of.items():
+            voters = [self.machine_of[number] for number in numbers]
             replicas = self.replicas(partition)
             lost = sum(self.nodes[voter].is_lost for voter in voters)
             if len(replicas) + lost != len(voters):
@@ -242,7 +260,7 @@ class Cluster(Machines[SimulatedNode]):
             node.config.set("cluster-repair-after", "0", "simulation")
         if not any(node.is_lost for node in self.nodes.values()):
             leader = max(self.nodes.values(), key=lambda node: len(node.led))
-            leader.stopped = True
+            leader.stopped = not self.is_standalone  # which restarts
             leader.crash(power_loss=False)
         self.served.clear()
         self.workload.probe(self.partitions, self.partition_of)

@@ -85,7 +85,10 @@ class Faults:
         self.election_timeouts_ms = (600, 2000, 600, 1000) if is_mixed else (600,)
         self.is_distant = not calm and self.world.seed % 3 == 0  # slow links and slow disks
         (_calm if calm else PROFILES[profile_of(self.world.seed)])(self)
-        if self.with_poison_entries:  # nobody knows whether a lost voter applied a poison entry
+        if cluster.is_standalone:
+            self.transfers, self.with_bit_flips, self.with_wrong_clock = 0, False, False
+        # Nobody knows whether a lost voter applied a poison entry.
+        if self.with_poison_entries or cluster.is_standalone:
             self.destructions, self.wipes = 0, False
 
     def start(self) -> None:

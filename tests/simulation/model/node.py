@@ -1,7 +1,7 @@
 """A simulated node with hooks for the invariants and for faults at critical moments."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from respkv.clock import SeededRng
 from respkv.cluster.join import Answer
@@ -62,7 +62,7 @@ class SimulatedNode(Machine):
             "cluster-partitions": f"{cluster.layout.initial}",
             "read-consistency": "lease" if cluster.faults.leases else "readindex",
         }
-        super().__init__(cluster, number, options)
+        super().__init__(cluster, number, {} if cluster.is_standalone else options)
         self.quick_syncs = cluster.faults.quick_syncs
         self.slow_scripts = cluster.faults.slow_scripts
         # The durable contents of the disk when it was lost. The node must not participate
@@ -92,6 +92,7 @@ class SimulatedNode(Machine):
         super().reset()
         self.process = Process()
         self.notifier = RecordingNotifier(self.simulation)
+        self._was_full = False
         self._forwarded: set[tuple[int, int, int]] = set()
         self.node.environment.configure(lambda _: self.id * 2 - 2)
         self.node.environment.refuses_huge = False
@@ -100,9 +101,14 @@ class SimulatedNode(Machine):
     def _boot(self) -> None:
         self.simulation.faults.booting(self)
         super()._boot()
-        self.simulation.invariants.read_back(self)
+        if not self.is_standalone:
+            self.simulation.invariants.read_back(self)
 
     def _join(self) -> None:
+        if self.is_standalone:
+            self.world.count("standalone starts")
+            super()._join()
+            return
         self.simulation.invariants.check_bootstrap(self)
         super()._join()
         self.simulation.repairs.watch(self)
@@ -206,17 +212,12 @@ class SimulatedNode(Machine):
         else:
             if self.storage.damage_found and not (self.has_bit_flips or self.has_dropped_state):
                 raise Violation(f"node {self.id} finds damage that no fault has caused")
-            if self.booted:
+            if self.booted and not self.has_failed:
+                self.world.count("disks full", bool(self.node.write_refusal) > self._was_full)
+                self._was_full = bool(self.node.write_refusal)
                 self.simulation.invariants.check(self)
 
     # --- faults --------------------------------------------------------------------------------
-
-    def marks_of(self, replica: Replica) -> Any:
-        """Return a replica's crash marks, wrapped if this run has poison entries."""
-        marks = super().marks_of(replica)
-        if self.simulation.faults.with_poison_entries:
-            return PoisonMarks(marks, self, replica)
-        return marks
 
     def step_time(self) -> int:
         """Return the duration of a step, which is occasionally a thousand times the usual one."""
@@ -249,9 +250,10 @@ class SimulatedNode(Machine):
 
     # --- hooks for the invariants --------------------------------------------------------------
 
-    def adopt(self, replica: Replica) -> None:
+    def replica_opened(self, replica: Replica) -> None:
         """Put a replica under the invariants before it applies its first entry."""
-        super().adopt(replica)
+        if self.simulation.faults.with_poison_entries:
+            replica.poison.marks = PoisonMarks(replica.poison.marks, self, replica)
         replica.busy_after_ms = self.simulation.faults.busy_after_ms
         self.simulation.invariants.watch(self, replica)
 
