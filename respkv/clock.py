@@ -27,6 +27,31 @@ class Clock:
         """Like `monotonic_ms`, but it may repeat its last result as the wall clock is set back."""
         return self.monotonic_ms()
 
+    def work_ms(self) -> int:
+        """Return a time by which to measure work. Unlike the others, it passes in the simulator."""
+        return self.fast_monotonic_ms()
+
+
+class TimeSlice:
+    """The time for which some work may keep the event loop."""
+
+    def __init__(self, clock: Clock, length_ms: int) -> None:
+        self._clock = clock
+        self._length_ms = length_ms
+        self._began_ms = 0
+
+    def begin(self) -> None:
+        """Begin the slice now."""
+        self._began_ms = self._clock.work_ms()
+
+    def used_ms(self) -> int:
+        """Return the time since `begin`."""
+        return self._clock.work_ms() - self._began_ms
+
+    def is_over(self) -> bool:
+        """Return whether the work must pause."""
+        return self.used_ms() >= self._length_ms
+
 
 class Rng(Protocol):
     """A source of random integers."""

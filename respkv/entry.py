@@ -5,7 +5,9 @@ from typing import Final
 from respkv.semantics import SEMANTICS
 
 COMMANDS: Final = 0  # payload is RESP commands, starting in database 0
-NOOP: Final = 1  # a new leader's empty first entry, which commits older terms (Raft paper, 8)
+# A new leader's empty first entry, which commits older terms (Raft paper, 8). With the index of an
+# earlier entry as its payload, it is a request for consent to a VOID; earlier releases ignore that.
+NOOP: Final = 1
 
 CONFIGURATION: Final = 2  # a membership change (consensus/configuration.py)
 
@@ -37,6 +39,11 @@ class Entry:
         self.payload = payload
         self.kind = kind
         self.semantics = semantics
+
+    @property
+    def is_void_request(self) -> bool:
+        """Whether this entry asks for consent to skip the entry that its payload names."""
+        return self.kind == NOOP and len(self.payload) > 0
 
     def without_payload(self) -> "Entry":
         """Return the no-op applied in place of a voided entry, which only advances log time."""

@@ -111,7 +111,11 @@ _TABLE = {
   respkv wal salvage DIR [--accept-loss]
                                         preview or perform a lossy repair of the WAL
 """),
-        "doctor": ("doctor:doctor", """
+        "skip-entry": ("repair.skip_entry:skip_entry", """
+  respkv skip-entry INDEX [--partition N]
+                                        discard the log entry that a node is stuck on
+"""),
+        "doctor": ("repair.doctor:doctor", """
   respkv doctor [--dir DIR] [--port P] [--json]
                                         check the disk, limits, clock and port
 """),
@@ -121,7 +125,7 @@ _TABLE = {
     },
 }  # fmt: skip
 _FOOTER = """\
-The probes, respkv cluster, backup, restore, import, export and feed connect with:
+The probes, respkv cluster, backup, restore, import, export, feed and skip-entry connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.

@@ -109,6 +109,11 @@ class ConfigurationHistory:
                 return configuration
         return self._known[0][1]
 
+    def members_since(self, index: int) -> list[int]:
+        """Return the voters and learners of the configuration at `index`, and of all later ones."""
+        later = [self.at(index), *[each for first, each in self._known if first > index]]
+        return sorted({member for each in later for member in each.all_voters() + each.learners})
+
     def append(self, entry: Entry) -> None:
         """Add the configuration of a newly appended CONFIGURATION entry."""
         self._known.append((entry.index, decode_configuration(entry.payload)))

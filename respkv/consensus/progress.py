@@ -7,6 +7,7 @@ from respkv.consensus.rate_limiter import RateLimiter
 
 IN_FLIGHT_BYTES_MAX: Final = 4 << 20  # of the follower's memory, for entries that it has not synced
 STALLED_AFTER_TICKS: Final = 3
+WILLING: Final = 1  # as consent to a skip, before a request for it; no request has this index
 
 
 class Progress:
@@ -33,6 +34,9 @@ class Progress:
         self.unacknowledged_ticks = 0  # since the follower last acknowledged outstanding entries
         self.round_acknowledged = 0
         self.halted_before = 0  # an entry that the follower refuses to apply; 0: none
+        # To skipping that entry: 0, WILLING, or the index of a request that the follower has stored.
+        self.consent = 0
+        self.is_approved = False  # an operator has approved that skip at the follower
         self.limit: RateLimiter | None = None  # only for a learner
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0

@@ -27,7 +27,7 @@ from respkv.consensus.messages import (
     VOTE_REPLY,
     Message,
 )
-from respkv.consensus.progress import Progress
+from respkv.consensus.progress import WILLING, Progress
 from respkv.consensus.rate_limiter import RateLimiter
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
@@ -56,7 +56,7 @@ class Raft:
     `vote` and `leader_id` are 0 for none, so node IDs start at 1. `configuration` is the
     snapshot's; None means that the group still has its initial `voters`. With `on_disk`, `entries`
     is only an outline of the log: the last entry of each term, and all CONFIGURATION and VOID
-    entries.
+    entries with the requests for those.
     """
 
     def __init__(
@@ -109,6 +109,11 @@ class Raft:
         self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
         # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
+        # Likewise, the last request for consent to such a skip.
+        self.void_requests = {int(at.payload): at.index for at in entries if at.is_void_request}
+        self.is_willing = False  # no process of this member has ever finished `halted_before`
+        self.is_approved = False  # an operator wants it skipped
+        self.is_leader_halted = False  # as its last heartbeat has said
         self.accepts_transfer = (
             True  # False: declines leadership transfers because its disk is full
         )
@@ -342,10 +347,61 @@ class Raft:
         if self.role == LEADER and not self.is_transferring:
             self._append_own(self.log_time_ms, b"%d" % index, VOID)
 
+    def request_void(self, index: int) -> None:
+        """As the leader, append a request for every member's consent to skipping an entry."""
+        self._append_own(self.log_time_ms, b"%d" % index, NOOP)
+
+    def open_void_request(self, index: int) -> int:
+        """Return the index of a request to skip this entry that may still succeed, or 0.
+
+        Only its own leader acts on a request, so a committed entry of a later term cancels it.
+        """
+        request = self.void_requests.get(index, 0)
+        return (
+            request if request and self.term_at(self.commit_index) <= self.term_at(request) else 0
+        )
+
+    def _consent(self) -> int:
+        """A member that has stored a request applies that entry no more, even after a reboot."""
+        if not self.is_willing:
+            return 0
+        request = self.open_void_request(self.halted_before)
+        return request if 0 < request <= self._persisted_index else WILLING
+
+    def consents(self) -> list[int]:
+        """As a halted leader, return the consent of each node that may have got that entry."""
+        index, halted = self.halted_before, self.halted_peers()
+        consents = [self._consent()]
+        for member in self._configurations.members_since(index):
+            if member != self.node_id:
+                is_there = halted.get(member) == index
+                consents.append(self._followers.progress[member].consent if is_there else 0)
+        return consents
+
+    def has_approval(self) -> bool:
+        """As a halted leader, return whether an operator has approved the skip at any member."""
+        return self.is_approved or any(
+            [
+                at.is_approved and at.halted_before == self.halted_before
+                for at in self._followers.all
+            ]
+        )
+
     def report_halt(self) -> None:
         """Report to the leader which entry this follower refuses to apply (`halted_before`)."""
         if self.leader_id:
-            self._send(HEARTBEAT_REPLY, self.leader_id, hint_index=self.halted_before)
+            self._reply_heartbeat(self.leader_id, 0, 0)
+
+    def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
+        self._send(
+            HEARTBEAT_REPLY,
+            leader_id,
+            index=unsynced_index,
+            reject=self.is_approved,
+            hint_index=self.halted_before,
+            hint_term=self._consent(),
+            context=context,
+        )
 
     def resign(self) -> None:
         """Step down immediately, without a leadership transfer."""
@@ -611,13 +667,8 @@ class Raft:
             if message.index:
                 self._timer.promise()
             self._commit_to(min(message.commit, self.log.last_index))
-            self._send(
-                HEARTBEAT_REPLY,
-                message.sender,
-                index=self._unsynced_index(),
-                hint_index=self.halted_before,
-                context=message.context,
-            )
+            self.is_leader_halted = message.hint_index != 0
+            self._reply_heartbeat(message.sender, self._unsynced_index(), message.context)
         elif kind == HEARTBEAT_REPLY:
             self._handle_heartbeat_reply(message)
         elif kind in (PRE_VOTE, VOTE):
@@ -848,12 +899,15 @@ class Raft:
             self._configure()
         elif entry.kind == VOID:
             self.voids[int(entry.payload)] = entry.index
+        elif entry.is_void_request:
+            self.void_requests[int(entry.payload)] = entry.index
 
     def _prune_voids(self, first: int, last: int) -> None:
-        """Drop the voids whose VOID entry is outside first..last: truncated or compacted."""
-        if self.voids:
-            remaining = [(index, by) for index, by in self.voids.items() if first <= by <= last]
-            self.voids = dict(remaining)
+        """Drop the voids and requests whose entry is outside first..last: truncated or compacted."""
+        if self.voids or self.void_requests:
+            self.voids = {at: by for at, by in self.voids.items() if first <= by <= last}
+            requests = self.void_requests
+            self.void_requests = {at: by for at, by in requests.items() if first <= by <= last}
 
     def _send_appends(self, peer: int, progress: Progress) -> None:
         while progress.may_send():
@@ -1116,6 +1170,7 @@ class Raft:
             self.term,
             index=int(self.offers_lease),
             commit=progress.commit_sent,
+            hint_index=self.halted_before,
             context=self.read_rounds.last,
         )
 
@@ -1175,6 +1230,7 @@ class Raft:
         progress.mark_active()
         progress.received(message.index)
         progress.halted_before = message.hint_index
+        progress.consent, progress.is_approved = message.hint_term, message.reject
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
 

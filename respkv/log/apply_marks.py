@@ -1,83 +1,144 @@
 """Records which entry each partition is applying, in a memory-mapped file that survives a crash.
 
 If applying an entry crashes the process, the next process can identify the poison entry. The file
-is never synced, so a reboot clears this knowledge until the entry crashes a process again. The same
-file lets the next process measure its downtime (`respkv.replica.core.log_clock`).
+is never synced. So after a reboot its crash counts are a hint, and it proves nothing else. The same
+file lets the next process measure its downtime (`respkv.replica.core.log_clock`). Only DIVERGED must
+survive a reboot, so it has an empty, synced file as well.
 """
 
-from typing import Final
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+from typing import Final, NamedTuple
 
 from respkv.log.files import FileSystem, join
 
 NAME: Final = "applying"
+DIVERGED_PREFIX: Final = "diverged-"
 _BOOT_ID_BYTES: Final = 64
 _PARTITIONS_MAX: Final = 1025  # the last row is for the metadata group, whose number is higher
 _CELLS: Final = 8  # 64-bit cells per partition; earlier releases read the same layout
-_FILE_BYTES: Final = _BOOT_ID_BYTES + _PARTITIONS_MAX * _CELLS * 8
+_MARKS_BYTES: Final = _BOOT_ID_BYTES + _PARTITIONS_MAX * _CELLS * 8
+# Follows the cells. Releases up to 0.5.0, whose PASSED is no proof, write the file without it.
+_TRAILER: Final = b"marks 2\n"
 
 # The cells of a partition.
-APPLYING: Final = 0  # the entry being applied, or the last one started
-APPLIED: Final = 1  # the last entry that this process has applied
-PASSED: Final = 2  # the highest entry that any earlier process has applied
+APPLYING: Final = 0  # the entry whose commands are running; 0: none
+APPLIED: Final = 1  # the highest entry that this process may have answered for
+PASSED: Final = 2  # no earlier process has answered for an entry beyond this one
 POISON_INDEX: Final = 3  # the entry during which a process last crashed
 CRASHES: Final = 4  # how many processes have crashed while applying that entry
 DIVERGED: Final = 5  # 1: this replica's state has diverged from that of most voters
 LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
 COMMITTED: Final = 7  # the last entry known to be committed (`node/cluster/rollback_guard.py`)
 
+UNBOUNDED: Final = 1 << 60  # PASSED, while nothing shows how far earlier processes got
+
+
+class PartitionMarks(NamedTuple):
+    """One partition's cells."""
+
+    cells: memoryview
+    persist_divergence: Callable[[], None]  # makes the cell DIVERGED durable
+    follows_crash: bool = True  # the previous process ended in an entry, of any partition
+    write: Callable[[], None] | None = None  # stores the crash counts, if the cells are not mapped
+
 
 class ApplyMarks:
     """The apply marks of one data directory, with a separate row of cells for each partition."""
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
-        """Map the file, retaining the previous process's marks if it ran since the same boot."""
-        path = join(directory, NAME)
-        machine_start = fs.machine_start().ljust(_BOOT_ID_BYTES, b"\0")
-        previous = b""
-        if NAME in fs.names(directory):
-            file = fs.open(path)
-            previous = file.read_at(0, _FILE_BYTES)
-            file.close()
-        if len(previous) != _FILE_BYTES or previous[:_BOOT_ID_BYTES] != machine_start:
-            previous = machine_start + bytes(_FILE_BYTES - _BOOT_ID_BYTES)
-        self._has_boot_id = any(machine_start)
+        """Map the file, and retain what still holds of the previous process's marks."""
+        self._fs, self._directory, self._path = fs, directory, join(directory, NAME)
+        marks = _retained(self._read() if NAME in fs.names(directory) else b"", fs.machine_start())
         try:
-            memory = fs.share(path, _FILE_BYTES)
+            memory = fs.share(self._path, _MARKS_BYTES + len(_TRAILER))
         except OSError:  # for example a full disk; the node can serve without the file
-            memory = memoryview(bytearray(_FILE_BYTES))
-        memory[:] = previous
-        self._cells = memory[_BOOT_ID_BYTES:].cast("Q")
+            fs.remove(self._path)  # which would miss the entries that this process applies
+            memory, self._is_mapped = memoryview(marks), False
+        else:
+            memory[:_MARKS_BYTES] = marks
+            memory[_MARKS_BYTES:] = _TRAILER
+            self._is_mapped = self._read().endswith(_TRAILER)
+            if not self._is_mapped:
+                self._write(0, _retained(bytes(memory), b"") + _TRAILER)
+        self._cells = memory[_BOOT_ID_BYTES:_MARKS_BYTES].cast("Q")
+        self._follows_crash = any(self._cells[APPLYING::_CELLS])
 
-    def of(self, partition: int) -> memoryview:
-        """Return a partition's cells, after counting a crash of the previous process; call once."""
+    def of(self, partition: int) -> PartitionMarks:
+        """Return a partition's marks, after counting a crash of the previous process."""
         row = min(partition, _PARTITIONS_MAX - 1)
         cells = self._cells[row * _CELLS : (row + 1) * _CELLS]
         _count_crash(cells)
-        if not self._has_boot_id:  # a reboot may have reset the monotonic clock
-            cells[LOG_TIME_ORIGIN] = 0
-        return cells
+        name = f"{DIVERGED_PREFIX}{partition}"
+        cells[DIVERGED] |= name in self._fs.names(self._directory)
+        persist = partial(self._persist_divergence, name, cells)
+        if self._is_mapped:
+            return PartitionMarks(cells, persist, self._follows_crash)
+        write = partial(self._write_hints, row, cells)
+        write()
+        return PartitionMarks(cells, persist, self._follows_crash, write)
+
+    def _persist_divergence(self, name: str, cells: memoryview) -> None:
+        fs, path = self._fs, join(self._directory, name)
+        if cells[DIVERGED] == (name in fs.names(self._directory)):
+            return
+        if cells[DIVERGED]:
+            with closing(fs.open(path, create=True)) as file:
+                file.datasync()
+        else:
+            fs.remove(path)
+        fs.sync_directory(self._directory)
+
+    def _read(self) -> bytes:
+        with closing(self._fs.open(self._path)) as file:
+            return file.read_at(0, _MARKS_BYTES + len(_TRAILER))
+
+    def _write_hints(self, row: int, cells: memoryview) -> None:
+        hints = no_marks()
+        for cell in (APPLYING, POISON_INDEX, CRASHES):
+            hints[cell] = cells[cell]
+        self._write(_BOOT_ID_BYTES + row * _CELLS * 8, hints.tobytes())
+
+    def _write(self, offset: int, data: bytes | bytearray) -> None:
+        with suppress(OSError), closing(self._fs.open(self._path)) as file:
+            file.write_at(offset, bytes(data))
 
 
 def forget_crashes(fs: FileSystem, directory: str, partition: int) -> None:
     """Let the next process apply a partition's poison entry, because its cause is removed."""
     if NAME in fs.names(directory):
-        cells = ApplyMarks(fs, directory).of(partition)
-        cells[POISON_INDEX] = cells[CRASHES] = 0
+        marks = ApplyMarks(fs, directory).of(partition)
+        marks.cells[POISON_INDEX] = marks.cells[CRASHES] = 0
+        if marks.write is not None:
+            marks.write()
 
 
 def no_marks() -> memoryview:
     """Return cells in private memory, which are lost when the process exits."""
-    return memoryview(bytearray(_CELLS * 8)).cast("Q")
+    cells = memoryview(bytearray(_CELLS * 8)).cast("Q")
+    cells[PASSED] = UNBOUNDED
+    return cells
+
+
+def _retained(previous: bytes, boot_id: bytes) -> bytearray:
+    """Return the first marks of a process. Without a boot id, every start may follow a reboot."""
+    header = boot_id.ljust(_BOOT_ID_BYTES, b"\0")
+    marks = bytearray(header + no_marks().tobytes() * _PARTITIONS_MAX)
+    is_same_boot = bool(boot_id) and previous.startswith(header) and len(previous) >= _MARKS_BYTES
+    kept: list[int] = [DIVERGED, LOG_TIME_ORIGIN, COMMITTED] if is_same_boot else []
+    if previous[_MARKS_BYTES:] == _TRAILER:
+        kept += [APPLYING, POISON_INDEX, CRASHES] + [APPLIED, PASSED] * is_same_boot
+    for cell in kept:
+        old = memoryview(previous)[_BOOT_ID_BYTES:_MARKS_BYTES].cast("Q")
+        memoryview(marks)[_BOOT_ID_BYTES:].cast("Q")[cell::_CELLS] = old[cell::_CELLS]
+    return marks
 
 
 def _count_crash(cells: memoryview) -> None:
     cells[PASSED] = max(cells[PASSED], cells[APPLIED])
-    if cells[APPLYING] > cells[PASSED]:
+    if cells[APPLYING]:
         if cells[APPLYING] != cells[POISON_INDEX]:
             cells[POISON_INDEX], cells[CRASHES] = cells[APPLYING], 0
         cells[CRASHES] += 1
-    elif (
-        cells[POISON_INDEX] <= cells[PASSED]
-    ):  # otherwise the last process did not reach that entry
-        cells[POISON_INDEX] = cells[CRASHES] = 0
     cells[APPLYING] = cells[APPLIED] = 0

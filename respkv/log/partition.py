@@ -38,6 +38,10 @@ def _compact_configurations(known: Configurations, snapshot_index: int) -> None:
         del known[0]
 
 
+def _is_needed(entry: Entry) -> bool:
+    return entry.kind in (CONFIGURATION, VOID) or entry.is_void_request
+
+
 def _index_of(entry: Entry) -> int:
     return entry.index
 
@@ -51,8 +55,8 @@ class RecoveredPartition:
         self.snapshot_index = 0
         self.snapshot_term = 0
         self.entry_index = EntryIndex(partition)
-        # The entries that Raft needs in memory: all CONFIGURATION and VOID entries, and the last
-        # entry of each term without its payload.
+        # The entries that Raft needs in memory: all CONFIGURATION and VOID entries with the
+        # requests for those, and the last entry of each term without its payload.
         self.outline: list[Entry] = []
         self.configurations: Configurations = []
 
@@ -111,9 +115,9 @@ class RecoveredPartition:
             del outline[bisect_left(outline, index, key=_index_of) :]
             if term and not (outline and outline[-1].index == index - 1):
                 outline.append(Entry(term, index - 1, 0, b"", NOOP))
-        if outline and outline[-1].kind == NOOP and outline[-1].term == entry.term:
+        if outline and outline[-1].term == entry.term and not _is_needed(outline[-1]):
             outline.pop()
-        outline.append(entry if entry.kind in (CONFIGURATION, VOID) else entry.without_payload())
+        outline.append(entry if _is_needed(entry) else entry.without_payload())
         self.entry_index.add(index, segment, offset)
         _truncate_configurations(self.configurations, index)
         if entry.kind == CONFIGURATION:

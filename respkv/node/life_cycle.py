@@ -16,6 +16,7 @@ from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.script_mark import IN_SERVER, ScriptMark
 from respkv.log.wal import SEGMENT_BYTES, Wal
 from respkv.node.acl.files import UsersFile
+from respkv.node.apply_watch import ApplyWatch
 from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
@@ -112,6 +113,7 @@ class LifeCycle:
         self._disk_watch = DiskWatch(node)
         self._disk_space = DiskSpace(node, environment.segment_bytes)
         self._damage_watch = DamageWatch(node)
+        self._apply_watch = ApplyWatch(node)
         # Until the directory is loaded, an empty placeholder replica serves the connections. It
         # never leads and never writes a file, and it answers LOADING in request order.
         self._install_wal(Wal(fs, directory, environment.segment_bytes))
@@ -303,6 +305,7 @@ class LifeCycle:
         node.loading = False
         node.loaded_keys = node.key_count()
         node.users.tick()
+        self._apply_watch.tick()
         self._script_mark.remove()
         node.update_guard()
 
@@ -337,6 +340,7 @@ class LifeCycle:
         else:
             node.replica.tick()
             node.snapshot_managers()[0].tick()
+        self._apply_watch.tick()
         node.users.tick()
         take_sample(node)
         if not self._is_freeing:
@@ -360,8 +364,7 @@ class LifeCycle:
         self._disk_space.tick()
         is_long = not node.loading and runtime.wal.bytes_held() > config["log-bytes-max"] // 2
         runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
-        if self.cluster is not None or not node.loading:
-            node.checkpoints.tick()
+        node.checkpoints.tick(is_replaying=node.loading and self.cluster is None)
         node.memory_limit.tick(node.replicas(), node.memory)
         runtime.storage.tick(config["cache-memory"])
         # A fast writer fills a segment within a second. A full disk is retried once a second.

@@ -531,6 +531,7 @@ class Node:
 
     def reset_statistics(self) -> None:
         """Reset the counters, for CONFIG RESETSTAT."""
+        self.alarms.acknowledge()
         self.command_stats.reset()
         self.stats = NodeStats(self.stats.unknown_outcomes)
         self.scripts.evicted = 0

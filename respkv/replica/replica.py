@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from respkv.clock import TimeSlice
 from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
@@ -24,10 +25,10 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.log.apply_marks import APPLIED, APPLYING, DIVERGED
+from respkv.log.apply_marks import DIVERGED, PartitionMarks
 from respkv.log.damage import LogDamaged
 from respkv.replica.admission import refusal_of
-from respkv.replica.apply.replay import apply_entry, parse_entry
+from respkv.replica.apply.replay import EntryReplay, parse_entry
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
@@ -53,8 +54,8 @@ from respkv.wire.run import Argv, Run, encode_command
 logger = logging.getLogger("respkv")
 
 DELAYED_MESSAGES_MAX: Final = 64  # while a script runs; older ones are dropped
-APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
-DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
+APPLY_MS: Final = 10  # after this, no further entry begins, and the event loop serves others
+REPLAY_SLICE_MS: Final = 50  # an entry pauses only after this, as nothing can be read meanwhile
 APPLIED_BYTES_MAX: Final = 16 << 10  # of entries that a sole voter keeps in memory
 POISON_ENTRY_SKIPPED: Final = b"ERR this command crashed every node that ran it, and was skipped"
 
@@ -81,6 +82,9 @@ class Replica(ProposalPath):
         self._when_applied: list[tuple[int, Callable[[], None]]] = []  # by ascending index
         self._split_partitions = self.keyspace.split.partitions  # as last reported to `peers`
         self.initial_databases = len(self.keyspace.databases)  # before the first entry of the log
+        self._time_slice = TimeSlice(runtime, REPLAY_SLICE_MS)
+        self._persist_divergence: Callable[[], None] = lambda: None
+        self._was_damaged = False
         self._probed_index = 0  # the entries up to here need no further probe
         self._delayed: list[Message] = []  # by a running script
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
@@ -101,8 +105,8 @@ class Replica(ProposalPath):
             return
         try:
             self.raft.step(message)
-        except InvariantViolation as violation:  # otherwise only the peer connection would close
-            self.runtime.fail(violation)
+        except Exception as error:  # otherwise only the peer connection would close
+            self.runtime.fail(error)
             return
         self.log_writer.touch(self)
 
@@ -119,6 +123,7 @@ class Replica(ProposalPath):
             return
         has_work = self.raft.tick()
         # Commands may be waiting for a timeout, such as that of a failed leadership transfer.
+        has_work |= self.poison.needs_bound and self.poison.find_bound(self.follows)
         if self.poison.tick() or has_work or not self.is_settled:
             self.log_writer.touch(self)
         self._advance_log_clock()
@@ -199,6 +204,9 @@ class Replica(ProposalPath):
             self._apply_committed()
             if self.serving and not was_serving:
                 self.log_writer.touch(self)  # reads and writes have waited for this
+        poison = self.poison
+        if poison.needs_bound and not poison.has_asked and poison.find_bound(self.follows):
+            self.log_writer.touch(self)
         if self.leading_term and not self.log_clock.is_set:
             self._advance_log_clock()
 
@@ -257,6 +265,8 @@ class Replica(ProposalPath):
             self._snapshot_peers.extend(ready.snapshot_peers)
         for number, read_index in ready.reads:
             self.read_queue.round_confirmed(number, read_index)
+            if self.poison.needs_bound:
+                self.poison.read_confirmed(number, read_index)
         self.raft.recycle(ready)
         self.is_sole_voter = self.raft.is_alone
 
@@ -284,7 +294,7 @@ class Replica(ProposalPath):
         if (
             self.leading_term
             and self.sweeps
-            and not (self.is_script_running() or self.state.is_lost)
+            and not (self.is_script_running() or self.state.is_lost or self.state.replay)
         ):
             now_ms = self.keyspace.now_ms if is_continued else self.log_clock.now_ms()
             with suppress(RecordDamaged):
@@ -442,12 +452,14 @@ class Replica(ProposalPath):
     @property
     def committed_libraries(self) -> Libraries:
         """The function libraries, without changes that are not committed."""
-        return self._executor.libraries_before_run if self.is_ahead else self.keyspace.libraries
+        is_ahead = self.is_ahead and self.state.replay is None
+        return self._executor.libraries_before_run if is_ahead else self.keyspace.libraries
 
     @property
     def committed_settings(self) -> Settings:
         """The shared options, without changes that are not committed."""
-        return self._executor.settings_before_run if self.is_ahead else self.keyspace.settings
+        is_ahead = self.is_ahead and self.state.replay is None
+        return self._executor.settings_before_run if is_ahead else self.keyspace.settings
 
     @property
     def script_has_written(self) -> bool:
@@ -480,51 +492,71 @@ class Replica(ProposalPath):
                     len(self.state.wave) > 1 or len(last.outcomes) > 1 or self._has_waiting()
                 )
                 self._wave_timing.committed(self._executor.proposed_us, is_shared)
-        applied_commands = 0
+        self._time_slice.begin()
+        try:
+            self._apply_for_one_turn()
+        finally:
+            self.replay_ms += self._time_slice.used_ms()
+
+    def _apply_for_one_turn(self) -> None:
+        first_index, watchdog_factor = self.applied_index, 1
         while self.applied_index < self.raft.commit_index:
             if self.state.is_lost or self.awaits_record:
                 return
             may_pause = not self.state.wave
             if may_pause and self.raft.role != LEADER and self._is_backlogged():
                 return  # a leader refuses writes instead, and must apply those that free space
-            if may_pause and applied_commands >= APPLY_COMMANDS_PER_TURN:
+            has_begun = self.applied_index > first_index
+            if may_pause and has_begun and self._time_slice.used_ms() >= APPLY_MS:
                 self.log_writer.touch(self)
                 return
-            if not self._stored and self.applied_index < self.raft.log.evicted_index:
-                self._read_stored()
-                applied_commands += DISK_READ_COMMANDS
-            entry = self._stored[-1] if self._stored else self.raft.log.at(self.applied_index + 1)
-            runs = self._probe(entry) if self._needs_probe(entry) else None
-            if self._entry_wait.is_waiting:
+            runs: list[Run] | None = None
+            if self.state.replay is not None:
+                entry = self.state.replay.entry
+            else:
+                entry = self._next_entry()
+                runs = self._probe(entry) if self._needs_probe(entry) else None
+                if self._entry_wait.is_waiting:
+                    return
+                if self.poison.must_check(entry.index):
+                    allowed = self.poison.allowed(entry)
+                    if allowed is None:
+                        if self.poison.advance_skip():
+                            self.log_writer.touch(self)
+                        return
+                    if allowed is not entry:
+                        self._refuse_poisoned(entry)
+                    entry = allowed
+                if self._stored:
+                    self._stored.pop()
+            factor = self.poison.watchdog_factor(entry.index)
+            if factor != watchdog_factor:
+                watchdog_factor = factor
+                self.runtime.set_watchdog(factor)
+            if not self._apply_marked(entry, runs):
                 return
-            if self.raft.voids or entry.index == self.poison.halted_before:
-                allowed = self.poison.allowed(entry)
-                if allowed is None:
-                    if self.poison.void_if_all_halted():
-                        self.log_writer.touch(self)
-                    return
-                if allowed is not entry:
-                    self._refuse_poisoned(entry)
-                entry = allowed
-            if self._stored:
-                self._stored.pop()
-            marks = self.poison.marks
-            marks[APPLYING] = entry.index
-            try:
-                applied_commands += self._apply(entry, runs)
-            except OSError as error:
-                marks[APPLYING] = 0  # the entry is not to blame
-                self.state.mark_lost()
-                if isinstance(error, RecordDamaged):
-                    return
-                raise
-            marks[APPLIED] = entry.index
             if self.keyspace.split.partitions != self._split_partitions:
                 self._slots_changed(self.is_draining)
             if self.after_entry is not None:
                 self.after_entry()
             while self._when_applied and self._when_applied[0][0] <= entry.index:
                 self._when_applied.pop(0)[1]()
+
+    def _apply_marked(self, entry: Entry, runs: list[Run] | None) -> bool:
+        """Apply an entry, which is blamed for a crash meanwhile; return whether it is finished."""
+        self.poison.begin(entry.index)
+        try:
+            is_finished = self._apply(entry, runs)
+        except OSError as error:  # the entry is not to blame
+            self.poison.end(entry.index, False)
+            self.state.mark_lost()
+            if isinstance(error, RecordDamaged):
+                return False
+            raise
+        self.poison.end(entry.index, is_finished)
+        if not is_finished:
+            self.log_writer.touch(self)
+        return is_finished
 
     def _is_backlogged(self) -> bool:
         halves = self.keyspace.split.halves
@@ -567,6 +599,11 @@ class Replica(ProposalPath):
         if index > self.raft.commit_index:
             self.request_replication_progress()  # otherwise the next heartbeat brings the commit
 
+    def _next_entry(self) -> Entry:
+        if not self._stored and self.applied_index < self.raft.log.evicted_index:
+            self._read_stored()
+        return self._stored[-1] if self._stored else self.raft.log.at(self.applied_index + 1)
+
     def _read_stored(self) -> None:
         first, last, log = self.applied_index + 1, self.raft.commit_index, self.raft.log
         stored = self.log_writer.wal.read(self.partition, first, min(last, log.evicted_index))
@@ -574,25 +611,42 @@ class Replica(ProposalPath):
             raise InvariantViolation(f"entry {first} is needed, but a snapshot has replaced it")
         self._stored = stored[::-1]
 
-    def _apply(self, entry: Entry, runs: list[Run] | None) -> int:
-        """Apply one committed entry and answer its clients; return its cost, in commands."""
+    def _apply(self, entry: Entry, runs: list[Run] | None) -> bool:
+        """Apply one committed entry and answer its clients; return False if it has paused."""
+        replay = self.state.resume_replay() or self._begin_entry(entry, runs)
+        if replay is not None and not replay.run():
+            self.state.pause_replay(replay)
+            return False
+        batch = self._pop_own_batch(entry)
+        self._executor.items_begun = 0
+        try:
+            self._finish_entry(entry, batch, replay is not None)
+        except RecordDamaged:
+            if batch is not None and batch not in self.proposals.sealed:
+                self.poison.mark_answered(entry.index)
+                del batch.items[: max(self._executor.items_begun - 1, 0)]  # those are answered
+                batch.abandon()
+                self.proposals.mark_done(batch)
+            raise
+        return True
+
+    def _begin_entry(self, entry: Entry, runs: list[Run] | None) -> EntryReplay | None:
+        """Return the replay of an entry, unless it has run already or runs for clients here."""
         if entry.index != self.applied_index + 1:
             raise InvariantViolation(f"applying {entry.index} on top of {self.applied_index}")
         self.resolve_unproposed()
         if entry.term > self.applied_term:
             self._requeue_lost(entry.term)
-        batch = self._pop_own_batch(entry)
-        self._executor.items_begun = 0
-        try:
-            return self._apply_with(entry, runs, batch)
-        except RecordDamaged:
-            if batch is not None and batch not in self.proposals.sealed:
-                del batch.items[: max(self._executor.items_begun - 1, 0)]  # those are answered
-                batch.abandon()
-                self.proposals.mark_done(batch)
-            raise
+        if self.state.wave:
+            return None
+        batch = self._match_own_batch(entry)
+        if batch is not None and batch.origin is None:
+            if not batch.is_speculative:
+                return None
+            self.notify_changes(None)  # stale reads are tracked before the entry's changes count
+        return EntryReplay(self.keyspace, entry, self.script_marks, runs, self._time_slice)
 
-    def _apply_with(self, entry: Entry, runs: list[Run] | None, batch: Batch | None) -> int:
+    def _finish_entry(self, entry: Entry, batch: Batch | None, is_replayed: bool) -> None:
         speculation = self.state.end_speculation()
         outcomes: list[Outcome] | None = None
         if speculation is not None:
@@ -603,23 +657,20 @@ class Replica(ProposalPath):
             outcomes = speculation.outcomes
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
-        elif batch is None or batch.origin is not None:
-            apply_entry(self.keyspace, entry, self.script_marks, runs)
-            if batch is not None and batch.origin is not None:
-                self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
-        elif batch.is_speculative and batch.results is None:
+        elif batch is None:
+            pass
+        elif not is_replayed:
+            self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
+            self._executor.run_items(self, batch.items)
+        elif batch.origin is not None:
+            self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
+        elif batch.results is not None:
+            outcomes = self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
+        else:
             # This node ran the batch, discarded the speculation when the entry was overwritten, and
             # got the entry back from a later leader (Raft paper, figure 8). The replies are gone,
             # and a second run could have other effects than the logged ones.
             batch.abandon()
-            apply_entry(self.keyspace, entry, self.script_marks, runs)
-        elif batch.results is not None and batch.is_speculative:
-            self.notify_changes(None)  # stale reads are tracked before the entry's changes count
-            apply_entry(self.keyspace, entry, self.script_marks, runs)
-            outcomes = self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
-        else:
-            self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
-            self._executor.run_items(self, batch.items)
         if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
         # A client gets the notifications of its own changes after the reply.
@@ -638,7 +689,6 @@ class Replica(ProposalPath):
             if batch.serial == self._expirer.sweep_serial:
                 self.sweep(is_continued=True)
         self.resolve_unproposed()
-        return self.keyspace.context.position + 1
 
     def _match_own_batch(self, entry: Entry) -> Batch | None:
         """Return this node's batch behind an entry, if any: it is the head of the queue."""
@@ -853,26 +903,35 @@ class Replica(ProposalPath):
     def snapshot_recorded(self) -> None:
         """Resume applying: the WAL now durably records that recovery starts at the snapshot."""
         self.awaits_record = False
+        if not self.state.is_lost:
+            self.forget_divergence()
         self.log_writer.touch(self)
+
+    def forget_divergence(self) -> None:
+        """Let the next process trust the saved state, which has been replaced or deleted."""
+        if self.poison.marks[DIVERGED]:
+            self.poison.marks[DIVERGED] = 0
+            self._persist_divergence()
 
     def state_rebuilt(self, keyspace: Keyspace, index: int, term: int) -> None:
         """Replace a lost state with a keyspace rebuilt from the local snapshot and log."""
         if self.state.is_lost:  # otherwise a leader's snapshot arrived first
             self._replace_keyspace(keyspace, index, term)
+            self.forget_divergence()  # of a child, whose parent has given it its state
             if self.is_sole_voter and self.raft.role != LEADER:
                 self.raft.campaign()
 
-    def restore_marks(self, marks: memoryview) -> None:
+    def restore_marks(self, marks: PartitionMarks) -> None:
         """Adopt the apply marks that the previous process left; see `respkv.log.apply_marks`."""
         self.poison.restore_marks(marks, self.applied_index)
-        self.log_clock.marks = marks
-        if marks[DIVERGED]:
+        self.log_clock.marks, self._persist_divergence = marks.cells, marks.persist_divergence
+        if marks.cells[DIVERGED]:
             self.mark_diverged()
 
     def mark_damaged(self, damage: LogDamaged) -> None:
         """Neither read, apply nor save from now on; a command may be half done."""
         self.state.mark_damaged(damage)
-        self.poison.may_void = False
+        self._was_damaged = True
 
     def drop_keyspace(self) -> None:
         """Release the files of a state that is lost."""
@@ -895,11 +954,15 @@ class Replica(ProposalPath):
 
     def mark_diverged(self) -> None:
         """Mark the state as diverged: neither serve nor lead until a leader's snapshot arrives."""
-        self.poison.marks[DIVERGED] = 1  # survives a restart
+        self.poison.marks[DIVERGED] = 1
         self.state.mark_diverged()
-        self.poison.halt_before(self.applied_index)
+        self.poison.halt_before(max(self.applied_index, 1))
         self.raft.resign()
         self.log_writer.touch(self)
+        try:
+            self._persist_divergence()
+        except OSError as error:  # after a reboot, the node would serve the wrong state
+            self.runtime.fail(error)
 
     @property
     def last_valid_index(self) -> int:
@@ -919,11 +982,11 @@ class Replica(ProposalPath):
         self._stored.clear()
         self._probed_index = 0
         self.poison.moved_to(index)
-        self.poison.marks[DIVERGED] = 0
-        if not self.poison.may_void:
+        self.replay_ms = 0
+        if self._was_damaged:
+            self._was_damaged = False
             self.runtime.storage.damage_repairs += 1
             logger.info("partition %d is repaired", self.partition)
-        self.poison.may_void = True
         self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
         if keyspace.split.partitions != self._split_partitions:
             self._slots_changed(False)

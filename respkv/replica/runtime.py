@@ -67,6 +67,9 @@ class Runtime(Clock):
         """Return whether work started at `began_ms` (`monotonic_ms`) has used up its time slice."""
         raise NotImplementedError
 
+    def set_watchdog(self, factor: int) -> None:
+        """Let the rest of this turn take so many times the usual limit of CPU time."""
+
     def run_steps(self, steps: Steps[None]) -> None:
         """Run `steps` to completion, a few milliseconds per turn, serving clients in between."""
         raise NotImplementedError

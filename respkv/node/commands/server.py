@@ -4,6 +4,7 @@ import logging
 import time
 
 from respkv.acl.user import DEFAULT
+from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
 from respkv.commands.introspection import describe
 from respkv.commands.introspection.help import declare_help
@@ -26,6 +27,8 @@ from respkv.commands.table import (
 )
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import BadSyntax, CommandError
+from respkv.log.apply_marks import POISON_INDEX
+from respkv.node.apply_watch import STUCK
 from respkv.node.commands.acl import save_users
 from respkv.node.config_set import (
     reset_options,
@@ -42,6 +45,7 @@ from respkv.node.info.modules import MODULES
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
 from respkv.node.runtime.checkpoint_scheduler import DUE, SAVE
+from respkv.semantics import VOID_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -300,3 +304,24 @@ def shutdown(session: Connection, argv: Argv) -> Reply:
     session.wait()
     session.node.call_soon(session.node.process.stop)
     return LATER
+
+
+@command(name="RESPKV.SKIP", arity=3, flags=_ALWAYS | INTERNAL | ADMIN | NOSCRIPT | NO_MULTI,
+         group="server")  # fmt: skip
+def skip_entry(session: Connection, argv: Argv) -> Reply:
+    """Approve skipping the entry that a partition is stuck on; return its commands once it is."""
+    partition, index = parse_int64(argv[1]), parse_int64(argv[2])
+    managers = session.node.snapshot_managers()
+    replica = next((each.replica for each in managers if each.partition == partition), None)
+    if replica is not None and index in replica.poison.skipped:
+        return replica.poison.skipped[index].encode()
+    if replica is None or not replica.poison.is_stuck or replica.poison.halted_before != index:
+        is_starting = session.node.loading and STUCK not in session.node.alarms.active
+        if is_starting or (replica is not None and replica.poison.marks[POISON_INDEX] == index):
+            raise CommandError(b"TRYAGAIN the node is still trying to apply its log")
+        stuck = session.node.alarms.active.get(STUCK, "it is stuck on no entry")
+        raise CommandError(f"ERR this node is not stuck on that entry: {stuck}".encode())
+    if replica.raft.semantics < VOID_SEMANTICS:
+        raise CommandError(b"ERR a cluster of release 0.1.0 cannot skip entries")
+    replica.poison.approve_skip()
+    raise CommandError(b"TRYAGAIN the skip is approved, and waits for a quorum of the replicas")

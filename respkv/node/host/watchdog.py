@@ -14,7 +14,12 @@ TURN_SECONDS_MAX: Final = 60.0
 _PAUSE_SECONDS: Final = 1.0
 
 
+def rearm(factor: int) -> None:
+    """Allow this many times the usual CPU time, until the loop runs again."""
+    system.set_cpu_watchdog(factor * TURN_SECONDS_MAX)
+
+
 def watch(loop: asyncio.AbstractEventLoop) -> None:
     """Start the watchdog, and rearm it every second for as long as the loop runs."""
-    system.set_cpu_watchdog(TURN_SECONDS_MAX)
+    rearm(1)
     loop.call_later(_PAUSE_SECONDS, watch, loop)

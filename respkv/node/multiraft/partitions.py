@@ -192,6 +192,7 @@ class Partitions:
 
     def _remove_files(self, manager: SnapshotManager, then: Callable[[], None]) -> None:
         manager.remove_all()
+        manager.replica.forget_divergence()
         then()
 
     def start(self) -> None:

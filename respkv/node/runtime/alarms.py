@@ -17,6 +17,7 @@ class Alarms:
     def __init__(self) -> None:
         self.active: dict[str, str] = {}  # message by alarm name
         self.blocking: list[str] = []  # names of the alarms that take the node out of service
+        self._events: list[str] = []  # likewise, of those from `report`
 
     def set(self, name: str, message: str, blocks_serving: bool = False) -> None:
         """Raise an alarm, or update its message. Only raising it is logged.
@@ -30,6 +31,17 @@ class Alarms:
         self.active[name] = message
         if blocks_serving and name not in self.blocking:
             self.blocking.append(name)
+
+    def report(self, name: str, message: str) -> None:
+        """Raise an alarm for an event. It stays until an operator acknowledges it."""
+        self.set(name, f"{message}. CONFIG RESETSTAT clears this alarm")
+        if name not in self._events:
+            self._events.append(name)
+
+    def acknowledge(self) -> None:
+        """Clear the alarms for events."""
+        while self._events:
+            self.clear(self._events.pop())
 
     def clear(self, name: str) -> None:
         """Clear an alarm. Do nothing if it is not active."""

@@ -15,6 +15,7 @@ from respkv.clock import SeededRng
 from respkv.errors import LogFailed
 from respkv.log.file_io import STAGED_BYTES_MAX
 from respkv.log.spares import DISK_FULL_ERRNOS
+from respkv.node.host.watchdog import rearm
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.steps import Steps, failure_of
@@ -129,6 +130,10 @@ class AsyncioRuntime(NodeRuntime):
     def is_time_up(self, began_ms: int) -> bool:
         """Return whether work that began at `began_ms` has used up its time slice."""
         return self.monotonic_ms() - began_ms >= SLICE_MS
+
+    def set_watchdog(self, factor: int) -> None:
+        """Let the rest of this turn take so many times the usual limit of CPU time."""
+        rearm(factor)
 
     def run_steps(self, steps: Steps[None]) -> None:
         """Run a job incrementally, in time slices. Concurrent jobs take steps round-robin."""

@@ -13,12 +13,14 @@ from respkv.replica.snapshots.threshold import (
     LOG_PER_DATA_BYTE,
     auto_log_bytes,
     checkpoint_log_bytes,
+    replay_ms_max,
 )
 from respkv.steps import PAUSED, Work
 
 AFTER_FAILURE_MS: Final = 2_000  # backoff before the next automatic checkpoint
 STAGGER_MS: Final = 1_500  # between the routine checkpoints of a group's nodes
 STAGGER_SHARE: Final = 4  # the log may grow by this fraction meanwhile
+REPLAY_FACTOR: Final = 2  # the log is kept for a follower until its replay takes this much longer
 LAGGING_FACTOR: Final = 4  # this much more log is kept for a follower that responds
 
 # Why a pass runs. Each pass both saves the data and compacts the log, so only replies differ.
@@ -73,8 +75,8 @@ class CheckpointScheduler:
         elif then is not None or (None, cause) not in self.queued:
             self.queued.append((then, cause))
 
-    def tick(self) -> None:
-        """Start the checkpoints that are due.
+    def tick(self, is_replaying: bool) -> None:
+        """Start the checkpoints that are due. During a replay, only its duration counts.
 
         Raises:
             OSError: a write or sync of the storage engine has failed.
@@ -98,15 +100,31 @@ class CheckpointScheduler:
         is_long = is_cramped or self._is_log_long(managers)
         # In cluster mode, the others do not have to be saved yet.
         pinning = wal.pinning() if is_long and self._config["cluster-enabled"] else None
+        costly = self._costly_to_replay(managers)
         due = [
             manager
-            for manager in managers
+            for manager in (costly if is_replaying else managers)
             if manager.checkpointer.is_due(
-                is_long and (pinning is None or manager.partition in pinning)
+                manager in costly or (is_long and (pinning is None or manager.partition in pinning))
             )
         ]
         if due:
             self._start(due, None)
+
+    def _costly_to_replay(self, managers: list[SnapshotManager]) -> list[SnapshotManager]:
+        """If a restart would take too long, return the partitions that take their share of it."""
+        total_ms = sum([manager.replica.replay_ms for manager in managers])
+        if total_ms < replay_ms_max(0):
+            return []
+        copied = [
+            each.live_bytes()
+            if each.checkpointer.keeps_snapshots
+            else each.checkpointer.rewritten_bytes
+            for each in managers
+        ]
+        if total_ms < replay_ms_max(sum(copied)) + managers[0].voter_rank() * STAGGER_MS // 2:
+            return []
+        return [each for each in managers if 2 * len(managers) * each.replica.replay_ms >= total_ms]
 
     def _is_log_long(self, managers: list[SnapshotManager]) -> bool:
         """All logs of a group grow alike. Its nodes take turns, so that a quorum stays quick."""
@@ -150,9 +168,13 @@ class CheckpointScheduler:
             kept, least = auto_log_bytes(data_bytes, wal, limit), AUTO_BYTES_MIN
         pass_bytes = max(least, LOG_PER_DATA_BYTE * data_bytes)
         room = 0 if is_cramped else limit // 4
-        storage.waits_for_silent = wal.bytes_held() < min(kept, room)
+        replays = sum([each.replica.replay_ms for each in managers]) / replay_ms_max(data_bytes)
+        storage.waits_for_silent = wal.bytes_held() < min(kept, room) and replays < REPLAY_FACTOR
         room += room // 2  # a follower that returns needs time; writes are throttled at `limit / 2`
-        storage.waits_for_lagging = wal.bytes_held() < min(LAGGING_FACTOR * pass_bytes, room)
+        storage.waits_for_lagging = (
+            wal.bytes_held() < min(LAGGING_FACTOR * pass_bytes, room)
+            and replays < LAGGING_FACTOR * REPLAY_FACTOR
+        )
         self._undigested_bytes += max(growth, 0)
         if self._undigested_bytes >= pass_bytes:
             self._undigested_bytes = 0

@@ -1,17 +1,31 @@
 """Poison entries: handling of a log entry that has crashed the process twice.
 
-The replica halts its state machine before the entry, but continues to vote and append. If another
-voter has applied the entry, this replica installs the leader's snapshot. If all voters have halted
-before it, the leader commits a VOID entry, and all replicas skip the poison entry. The decision is
-in the log, so replicas cannot diverge permanently.
+The replica halts its state machine before the entry, but continues to vote and append. It goes on
+when it gets a leader's snapshot, when a VOID entry skips the poison entry, or when another attempt
+succeeds. "Poison entries" in `replica/DESIGN.md` has the rules for a skip.
 """
 
 import logging
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
+from respkv.consensus.progress import WILLING
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import VOID, Entry
-from respkv.log.apply_marks import COMMITTED, CRASHES, POISON_INDEX, no_marks
+from respkv.errors import NotLeader
+from respkv.log.apply_marks import (
+    APPLIED,
+    APPLYING,
+    COMMITTED,
+    CRASHES,
+    PASSED,
+    POISON_INDEX,
+    UNBOUNDED,
+    PartitionMarks,
+    no_marks,
+)
+from respkv.replica.apply.entry_summary import summary_of
 from respkv.semantics import VOID_SEMANTICS
 
 logger = logging.getLogger("respkv")
@@ -19,55 +33,153 @@ logger = logging.getLogger("respkv")
 CRASHES_MAX: Final = 2  # a single crash may have another cause, such as a kill
 REPORT_TICKS: Final = 5
 TRANSFER_TICKS: Final = 20
+REQUEST_TICKS: Final = 20  # then a leader resigns, which cancels its request to skip an entry
+APPROVAL_TICKS: Final = 100  # for which an operator's approval of a skip holds
+# The wait before the next attempt grows by this much with each crash.
+RETRY_TICKS: Final = 100
+RETRY_STEPS_MAX: Final = 3
+RESTART_RETRY_TICKS: Final = 10  # after a restart from outside, which may have added memory
+SNAPSHOT_WAIT_FACTOR: Final = 10  # the wait is this much longer while a leader can send a snapshot
+WATCHDOG_FACTOR: Final = 4  # for an entry that has been run before, perhaps with a warmer cache
 
 
 class PoisonEntries:
-    """Halts one replica before a poison entry, and skips the entry once it is voided."""
+    """Marks the entries that one replica applies, and halts it before a poison entry."""
 
     def __init__(self, partition: int, raft: Raft) -> None:
         self.marks = no_marks()
         self.committed_index = 0  # a copy of that mark, which is faster to read
+        self.needs_bound = True  # PASSED is unbounded
         self.halted_before = 0  # the entry that this replica refuses to apply; 0: none
-        self.may_void = True  # not for a halt that damaged files have caused
+        self.is_stuck = False  # the halt is due to crashes, and not to a wrong state
+        self.commands = ""  # of the entry that it is stuck on, once it has reached that
+        self.retry_ticks = 0  # until the next attempt
+        self.skipped: dict[int, str] = {}  # the commands of each skipped entry
         self._partition = partition
         self._raft = raft
-        self.skipped: set[int] = set()
+        self._write_marks: Callable[[], None] | None = None
+        self._recovered_index = 0
+        self._poison_index = 0  # copies of marks, likewise
+        self._answered_index = 0
+        self._first_read = 0  # the number of this replica's first request for a bound
         self._ticks = 0
+        self._request_ticks = 0
+        self._approval_ticks = 0
 
-    def restore_marks(self, marks: memoryview, applied_index: int) -> None:
+    # --- marks -------------------------------------------------------------------------------
+
+    def restore_marks(self, marks: PartitionMarks, applied_index: int) -> None:
         """Load the previous process's apply marks, and halt if they identify a poison entry."""
-        self.marks, self.committed_index = marks, marks[COMMITTED]
-        if marks[CRASHES] >= CRASHES_MAX and marks[POISON_INDEX] > applied_index:
-            self.halt_before(marks[POISON_INDEX])
+        cells = self.marks = marks.cells
+        self.committed_index, self._poison_index = cells[COMMITTED], cells[POISON_INDEX]
+        self._answered_index, self.needs_bound = cells[PASSED], cells[PASSED] == UNBOUNDED
+        self._write_marks, self._recovered_index = marks.write, self._raft.last_index
+        if cells[CRASHES] >= CRASHES_MAX and self._poison_index > applied_index:
+            self.halt_before(self._poison_index)
+            self.is_stuck = True
+            self._raft.is_willing = self._poison_index > cells[PASSED]
+            steps = min(cells[CRASHES] - 1, RETRY_STEPS_MAX)
+            self.retry_ticks = steps * RETRY_TICKS if marks.follows_crash else RESTART_RETRY_TICKS
             logger.error(
                 "partition %d: the process crashed %d times while applying entry %d; this replica "
-                "halts before that entry until another voter applies it or all agree to skip it",
+                "halts before that entry",
                 self._partition,
-                marks[CRASHES],
-                marks[POISON_INDEX],
+                cells[CRASHES],
+                self._poison_index,
             )
 
     def mark_committed(self, index: int) -> None:
         """Leave the last entry that is known to be committed for the next process."""
         self.marks[COMMITTED] = self.committed_index = index
 
+    def begin(self, index: int) -> None:
+        """Blame an entry for any crash until `end`."""
+        self.marks[APPLYING] = index
+        if self._write_marks is not None and index <= self._recovered_index:
+            self._write_marks()  # too slow for every entry, but a poison entry is replayed
+
+    def end(self, index: int, is_finished: bool) -> None:
+        """Stop blaming an entry, which is finished, is paused, or has met damaged files."""
+        if is_finished:
+            self.mark_answered(index)
+            if index == self._poison_index:
+                self.marks[POISON_INDEX] = self.marks[CRASHES] = self._poison_index = 0
+        self.marks[APPLYING] = 0
+        if self._write_marks is not None and (index == self._recovered_index or not is_finished):
+            self._write_marks()
+
+    def mark_answered(self, index: int) -> None:
+        """Never consent to skipping the entries up to here; call it before anything shows them."""
+        if index > self.marks[APPLIED]:
+            self.marks[APPLIED] = index
+
+    def watchdog_factor(self, index: int) -> int:
+        """Return how many times the usual limit of CPU time a command of this entry may take."""
+        crashes: int = self.marks[CRASHES] if index == self._poison_index else 0
+        if index > self._answered_index and crashes < CRASHES_MAX:
+            return 1
+        return WATCHDOG_FACTOR * (1 + crashes)
+
+    def find_bound(self, follows: bool) -> bool:
+        """Bound what this node applied before a reboot; return whether Raft has new output.
+
+        Its own log is no bound, since a node may answer before its disk has the entry. But all
+        those entries are committed, so a leader has them, and a read index covers them.
+        """
+        raft = self._raft
+        if raft.role == LEADER:
+            self._set_bound(raft.last_index)
+        elif follows and raft.semantics >= VOID_SEMANTICS:
+            with suppress(NotLeader):
+                number = raft.ask_read_index()
+                self._first_read = self._first_read or number
+                return True
+        return False
+
+    @property
+    def has_asked(self) -> bool:
+        """Whether `find_bound` has sent a request."""
+        return self._first_read != 0
+
+    def read_confirmed(self, number: int, read_index: int) -> None:
+        """Take a read index as the bound, unless an earlier process asked for it."""
+        if 0 < self._first_read <= number:
+            self._set_bound(read_index)
+
+    def _set_bound(self, index: int) -> None:
+        self.marks[PASSED] = self._answered_index = index
+        self.needs_bound = False
+
+    # --- halting -----------------------------------------------------------------------------
+
+    def halt_before(self, index: int) -> None:
+        """Halt the state machine before entry `index`; 0 resumes it. That is no consent to a skip."""
+        raft = self._raft
+        self.halted_before = raft.halted_before = index
+        self.is_stuck = raft.is_willing = raft.is_approved = False
+        self.commands, self._approval_ticks = "", 0
+
+    def must_check(self, index: int) -> bool:
+        """Return whether `allowed` may do anything but return this entry."""
+        return index == self.halted_before or bool(self._raft.voids or self._raft.void_requests)
+
     def allowed(self, entry: Entry) -> Entry | None:
         """Return the entry to apply, without its payload if voided; None: the replica must wait."""
         index, raft = entry.index, self._raft
+        if self.is_stuck and index == self.halted_before and not self.commands:
+            self.commands = summary_of(entry)
         voided_by = raft.voids.get(index, 0)
         if voided_by:
             if voided_by > raft.commit_index:
                 return None
-            self.skipped.add(index)
+            self.skipped[index] = summary_of(entry)
             if self.halted_before == index:  # a halt before a later entry stays in effect
                 self.halt_before(0)
             logger.warning(
-                "partition %d: entry %d is skipped because it crashed every voter",
-                self._partition,
-                index,
+                "partition %d: entry %d is skipped: %s", self._partition, index, self.skipped[index]
             )
             return entry.without_payload()
-        if index == self.halted_before:
+        if index == self.halted_before or raft.open_void_request(index):
             return None
         if entry.kind == VOID and int(entry.payload) not in self.skipped:
             # This replica has already applied the voided entry, so it needs the leader's snapshot.
@@ -76,49 +188,86 @@ class PoisonEntries:
         return entry
 
     def moved_to(self, index: int) -> None:
-        """Resume applying if the snapshot installed at `index` covers the poison entry."""
+        """Handle a new keyspace at `index`, and resume applying if that covers the halt."""
+        self._answered_index = max(self._answered_index, self.marks[APPLIED])
         if index >= self.halted_before:
             self.halt_before(0)
 
-    def tick(self) -> bool:
-        """Report a halt to the leader; on the leader, void the entry or transfer leadership.
+    def approve_skip(self) -> None:
+        """Let the leader skip the entry that this replica is stuck on, whoever has answered for it."""
+        self._raft.is_approved, self._approval_ticks = True, APPROVAL_TICKS
 
-        Return whether Raft may have new output.
-        """
-        raft, index = self._raft, self.halted_before
-        if not index:
+    def postpone_retry(self) -> None:
+        """Make no attempt soon: its crash would end the transfer of a snapshot."""
+        self.retry_ticks = max(self.retry_ticks, RESTART_RETRY_TICKS)
+
+    def tick(self) -> bool:
+        """Report a halt or, as the leader, try to end it; return whether there may be new work."""
+        raft = self._raft
+        if not self.halted_before:
             return False
         self._ticks += 1
-        if raft.role != LEADER:
-            if self._ticks % REPORT_TICKS == 0:
-                raft.report_halt()
-        elif not self.void_if_all_halted() and self._ticks % TRANSFER_TICKS == 0:
+        if raft.role == LEADER:
+            self._lead()
+        elif self._ticks % REPORT_TICKS == 0:
+            raft.report_halt()
+        if self._approval_ticks:
+            self._approval_ticks -= 1
+            raft.is_approved = self._approval_ticks > 0
+        elif self.commands:
+            self._count_down()
+        return True
+
+    def _count_down(self) -> None:
+        raft, index = self._raft, self.halted_before
+        awaits_snapshot = raft.role != LEADER and raft.leader_id and not raft.is_leader_halted
+        if not awaits_snapshot or self._ticks % SNAPSHOT_WAIT_FACTOR == 0:
+            self.retry_ticks = max(self.retry_ticks - 1, 0)
+        if not (self.retry_ticks or index in raft.voids or raft.open_void_request(index)):
+            logger.warning("partition %d: trying entry %d again", self._partition, index)
+            self.halt_before(0)
+
+    # --- on a halted leader ------------------------------------------------------------------
+
+    def _lead(self) -> None:
+        raft, index = self._raft, self.halted_before
+        if self.advance_skip():
+            return
+        if raft.open_void_request(index) and index not in raft.voids:
+            self._request_ticks += 1
+            if self._request_ticks >= REQUEST_TICKS:
+                self._request_ticks = 0
+                raft.resign()
+        elif self._ticks % TRANSFER_TICKS == 0:
             # The next leader has applied the entry, or will try to
-            targets = self._unhalted_voters()
+            targets = [at for at, halt in self._voters_halts().items() if halt != index]
             if targets:
                 raft.transfer(targets[self._ticks // TRANSFER_TICKS % len(targets)])
-        return True
 
-    def void_if_all_halted(self) -> bool:
-        """Void the entry if all voters have halted before it; return whether this call did so."""
+    def advance_skip(self) -> bool:
+        """As the leader, ask for consent to a skip, or log the skip; return whether this did so."""
         raft, index = self._raft, self.halted_before
-        if not index or raft.role != LEADER or index in raft.voids or self._unhalted_voters():
+        if not self.is_stuck or raft.role != LEADER or index in raft.voids:
             return False
-        if raft.semantics < VOID_SEMANTICS or raft.is_transferring or not self.may_void:
+        if raft.semantics < VOID_SEMANTICS or raft.is_transferring or index > raft.last_index:
             return False
-        raft.void(index)
+        consents, request = raft.consents(), raft.open_void_request(index)
+        is_own_request = request != 0 and raft.term_at(request) == raft.term
+        if (
+            consents == [WILLING]
+            or (is_own_request and all([each == request for each in consents]))
+            or (raft.has_approval() and all(self._voters_halts().values()))
+        ):
+            raft.void(index)
+        elif all(consents) and not is_own_request:
+            raft.request_void(index)
+            self._request_ticks = 0
+        else:
+            return False
         return True
 
-    def _unhalted_voters(self) -> list[int]:
-        """Return the other voters that are not known to have halted before the same entry."""
+    def _voters_halts(self) -> dict[int, int]:
+        """Return where each of the other voters that respond has halted; 0 if it has not."""
         raft = self._raft
-        halted = raft.halted_peers()
-        return [
-            voter
-            for voter in raft.voters
-            if voter != raft.node_id and halted.get(voter) != self.halted_before
-        ]
-
-    def halt_before(self, index: int) -> None:
-        """Halt the state machine before entry `index`; 0 resumes it."""
-        self.halted_before = self._raft.halted_before = index
+        halted, absent = raft.halted_peers(), [raft.node_id, *raft.silent_peers()]
+        return {voter: halted.get(voter, 0) for voter in raft.voters if voter not in absent}

@@ -9,6 +9,7 @@ from operator import length_hint
 from typing import Final
 
 from respkv.buffers import COMPILED
+from respkv.clock import TimeSlice
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
@@ -25,7 +26,7 @@ from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.search import commands as _search  # noqa: F401 - declares FT.*
 from respkv.semantics import SEMANTICS
 from respkv.wire.request import RequestParser
-from respkv.wire.run import Run
+from respkv.wire.run import Argv, Run
 from respkv.wire.scan import parse_by_scanning
 
 # cache, keyed by the command name as spelled in the log
@@ -52,62 +53,108 @@ def apply_entry(
     marks: ScriptMarks | None = None,
     runs: list[Run] | None = None,
 ) -> None:
-    """Apply one committed entry; `marks` record which of its scripts is running.
+    """Apply one committed entry without a pause; see `EntryReplay`."""
+    EntryReplay(keyspace, entry, marks, runs, None).run()
 
-    A caller that has the result of `parse_entry` passes it as `runs`.
 
-    Raises:
-        InvariantViolation: neither this version nor an older one writes such an entry.
+class EntryReplay:
+    """Applies one committed entry, and may pause between its commands, also in a transaction.
+
+    A script's effects are one transaction, which may take as long as the script did.
     """
-    if entry.semantics > SEMANTICS:
-        raise InvariantViolation(f"{entry} was written by a newer version")
-    keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
-    runs = runs or parse_entry(entry)
-    if runs is None:
-        raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
-    if runs:
-        keyspace.context.is_replayed = True
-        _replay(keyspace, entry, runs, marks)
 
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        entry: Entry,
+        marks: ScriptMarks | None,
+        runs: list[Run] | None,
+        time_slice: TimeSlice | None,
+    ) -> None:
+        """Begin the entry. `marks` record which of its scripts is running.
 
-def _replay(
-    keyspace: Keyspace, entry: Entry, all_runs: list[Run], marks: ScriptMarks | None
-) -> None:
-    runs = iter(all_runs)
-    db, principal = 0, NODE
-    ready = keyspace.blocked.ready
-    keyspace.context.applying = True
-    for argvs, _ in runs:
-        name = argvs[0][0]
-        handler = _handlers.get(name)
-        if handler is None:
-            if name == PRINCIPAL_COMMAND:
-                principal = read_principal(argvs[-1][1:])
-                continue
-            upper = name if name == b"MULTI" else name.upper()
-            if upper == b"SELECT":
-                db = int(argvs[-1][1])
-                # This log does not record the number of databases
-                if db >= len(keyspace.databases):
-                    keyspace.resize_databases(db + 1)
-                continue
-            if upper == b"MULTI":
-                handler = _read_transaction(runs, entry, all_runs, marks)
-            else:
-                handler = _handler(name, runs, entry, all_runs, marks)
-        if keyspace.db_index != db:
-            keyspace.select(db)
-        handler = checked(handler, principal, keyspace)
-        for argv in argvs:
+        A caller that has the result of `parse_entry` passes it as `runs`.
+
+        Raises:
+            InvariantViolation: neither this version nor an older one writes such an entry.
+        """
+        if entry.semantics > SEMANTICS:
+            raise InvariantViolation(f"{entry} was written by a newer version")
+        keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
+        runs = runs or parse_entry(entry)
+        if runs is None:
+            raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
+        self.entry = entry
+        self._keyspace = keyspace
+        self._marks = marks
+        self._time_slice = time_slice
+        self._all_runs = runs
+        self._runs = iter(runs)
+        self._db, self._principal = 0, NODE  # as the payload has last named them
+        self._handler: Handler = select_in_transaction  # of the current run
+        self._transaction: Transaction | None = None  # the handler, if it is one
+        self._argvs: list[Argv] = []
+        self._next = 0  # in `_argvs`
+        self._paused_db = 0
+
+    def run(self) -> bool:
+        """Apply commands, at least one, until the time slice is over; return whether all are done."""
+        if not self._all_runs:
+            return True
+        keyspace, time_slice = self._keyspace, self._time_slice
+        context, ready, may_pause = keyspace.context, keyspace.blocked.ready, False
+        context.is_replayed = context.applying = True
+        if self._argvs:
+            context.leader_ms = keyspace.now_ms
+            keyspace.select(self._paused_db)
+        while self._next < len(self._argvs) or self._begin_run():
+            if may_pause and time_slice is not None and time_slice.is_over():
+                break
+            may_pause, argv = True, self._argvs[self._next]
             keyspace.trim_cache()
             try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
-                handler(keyspace, argv)
+                self._handler(keyspace, argv)
             except Exception as error:
                 error_reply(error, argv, keyspace)
+            if self._transaction is not None and self._transaction.is_paused:
+                break
             if ready:
                 serve_ready(keyspace)
-            keyspace.context.position += 1
-    keyspace.context.applying = False
+            context.position += 1
+            self._next += 1
+        context.applying, self._paused_db = False, keyspace.db_index
+        return self._next == len(self._argvs)
+
+    def _begin_run(self) -> bool:
+        """Go on to the next run of commands, or transaction; return False at the entry's end."""
+        keyspace, runs = self._keyspace, self._runs
+        self._transaction = None
+        for argvs, _ in runs:
+            name = argvs[0][0]
+            handler = _handlers.get(name)
+            if handler is None:
+                if name == PRINCIPAL_COMMAND:
+                    self._principal = read_principal(argvs[-1][1:])
+                    continue
+                upper = name if name == b"MULTI" else name.upper()
+                if upper == b"SELECT":
+                    self._db = int(argvs[-1][1])
+                    # This log does not record the number of databases
+                    if self._db >= len(keyspace.databases):
+                        keyspace.resize_databases(self._db + 1)
+                    continue
+                if upper == b"MULTI":
+                    transaction = _read_transaction(runs, self.entry, self._all_runs, self._marks)
+                    transaction.time_slice = self._time_slice
+                    handler = self._transaction = transaction
+                else:
+                    handler = _handler(name, runs, self.entry, self._all_runs, self._marks)
+            if keyspace.db_index != self._db:
+                keyspace.select(self._db)
+            self._handler = checked(handler, self._principal, keyspace)
+            self._argvs, self._next = argvs, 0
+            return True
+        return False
 
 
 def _read_transaction(

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from respkv.clock import TimeSlice
 from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
 from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
@@ -33,7 +34,7 @@ from respkv.wire.streamed_reply import joined
 logger = logging.getLogger(__name__)
 
 _RERAISED: Final = (
-    *(MemoryError, RecursionError, OSError, InvariantViolation),
+    *(MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation),
     *(LogTimeBehind, ScriptTooSlow),
 )
 
@@ -45,6 +46,7 @@ UNKNOWN_OUTCOME: Final = (
 )
 
 internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
+last_failed_command = ""
 
 
 def error_reply(
@@ -55,11 +57,11 @@ def error_reply(
     The caller of a handler that may be logged passes its `keyspace`.
 
     Raises:
-        MemoryError, RecursionError, OSError, InvariantViolation: the failure may not occur on other
-            replicas, so this replica must stop.
+        MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation: the
+            failure may not occur on other replicas, so this replica must stop.
         LogTimeBehind, ScriptTooSlow: the read must be retried as part of a batch.
     """
-    global internal_errors
+    global internal_errors, last_failed_command
     if isinstance(error, CommandError):
         # Break the reference cycle through the frame that holds the replies
         error.__traceback__ = None
@@ -75,8 +77,8 @@ def error_reply(
             # Its traceback refers to this frame. With `del`, mypyc 2.5 emits code that crashes.
             error = Exception()
     internal_errors += 1
-    name = argv[0][:64].decode(errors="replace") if argv else "?"
-    logger.error("internal error in %s", name, exc_info=error)
+    last_failed_command = argv[0][:64].decode(errors="replace") if argv else "?"
+    logger.error("internal error in %s", last_failed_command, exc_info=error)
     return CommandError(b"ERR internal error")
 
 
@@ -125,9 +127,13 @@ class Transaction:
         self.replies: list[Reply] = []  # filled by speculative execution
         self.ticket: list[bytes] | None = None  # a call of `TICKET_COMMAND`
         self.is_repeat = False  # its replies are those of an earlier run
+        self.time_slice: TimeSlice | None = None  # in a replay: when to pause between two commands
+        self.is_paused = False  # its reply is void, and the next call continues it
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Run all commands, or none (a null array) when a watched key has changed."""
+        if self.is_paused:
+            return self._stored(keyspace, self._run_commands(keyspace, self.replies))
         if self.principal.fails_condition(keyspace):
             raise Discarded(NOT_CURRENT)
         if self.ticket is not None:
@@ -136,12 +142,17 @@ class Transaction:
 
     def _run_once(self, keyspace: Keyspace, ticket: list[bytes]) -> Reply:
         """Run the transaction and store its replies, unless it has been run or aborted before."""
-        checksum, effects = int(ticket[3]), keyspace.context.effects
-        result = keyspace.requests.find(ticket[1], ticket[2], checksum)
+        result = keyspace.requests.find(ticket[1], ticket[2], int(ticket[3]))
         self.is_repeat = result is not None
         if result is not None:
             return self._repeat(keyspace, revived(result.reply))
-        reply = self._run_all(keyspace)
+        return self._stored(keyspace, self._run_all(keyspace))
+
+    def _stored(self, keyspace: Keyspace, reply: Reply) -> Reply:
+        """Return the reply, and store it for a repeat if the finished transaction has a ticket."""
+        ticket, effects = self.ticket, keyspace.context.effects
+        if ticket is None or self.is_paused:
+            return reply
         if reply is NULL_ARRAY:
             stored = kept(reply)
             if isinstance(effects, EntryEffects):  # an aborted MULTI would not store the reply
@@ -153,7 +164,7 @@ class Transaction:
             if effects is None:
                 replies = reply.items if isinstance(reply, Replies) else reply
             stored = [kept(replies[at]) for at, each in enumerate(self.commands) if not each[2]]
-        remember(keyspace, ticket, checksum, bounded(stored), effects is None)
+        remember(keyspace, ticket, int(ticket[3]), bounded(stored), effects is None)
         return reply
 
     def _repeat(self, keyspace: Keyspace, reply: Reply) -> Reply:
@@ -179,10 +190,18 @@ class Transaction:
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
+        return self._run_commands(keyspace, [])
+
+    def _run_commands(self, keyspace: Keyspace, replies: list[Reply]) -> Reply:
+        """Run the commands that have no reply yet; at least one before a pause."""
         began = keyspace.node.command_stats.clock()
-        keyspace.context.may_block = False
-        replies: list[Reply] = []
-        for handler, command_argv, local in self.commands:
+        keyspace.context.may_block = self.is_paused = False
+        first, time_slice = len(replies), self.time_slice
+        for position in range(first, len(self.commands)):
+            if time_slice is not None and position > first and time_slice.is_over():
+                self.replies, self.is_paused = replies, True
+                return None
+            handler, command_argv, local = self.commands[position]
             keyspace.trim_cache()
             if local:
                 reply = execute(handler, self.client, command_argv)

@@ -60,6 +60,7 @@ class ReplicaBase(LogClient):
         self.state = KeyspaceState(raft)
         self.routing = Routing()
         self.applied_index, self.applied_term = applied
+        self.replay_ms = 0  # the time that the entries after the saved state have taken to run
         self.refusals = Refusals()
         self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
@@ -110,7 +111,7 @@ class ReplicaBase(LogClient):
 
     @property
     def is_ahead(self) -> bool:
-        """Whether the keyspace holds uncommitted changes, which no client may see."""
+        """Whether the keyspace holds changes that no client may see: uncommitted, or incomplete."""
         return self.state.value != COMMITTED
 
     @property

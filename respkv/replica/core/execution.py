@@ -135,6 +135,7 @@ class Executor:
         """Add a proposed batch without scripts to the wave; see `may_run_ahead`."""
         speculation = self._begin(replica, batch, entry.index)
         speculation.is_logged = True
+        began_ms = self._runtime.work_ms()
         with suppress(RecordDamaged):  # the keyspace is lost, and the wave with it
             if batch.origin is None:
                 replica.keyspace.begin_entry(
@@ -145,6 +146,7 @@ class Executor:
             else:
                 speculation.task.work = None  # it never runs, so it would keep its reference cycle
                 apply_entry(replica.keyspace, entry, None, None)
+        replica.replay_ms += self._runtime.work_ms() - began_ms
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
         announce_end(replica, batch)
@@ -175,7 +177,7 @@ class Executor:
 
     def _resume(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         self._resumed_ms = self._runtime.monotonic_ms()
-        if _has_ended(speculation):
+        if self._has_ended(replica, speculation):
             return self._propose_effects(replica, speculation)
         self._runtime.run_steps(self._run_incrementally(replica, speculation))
         return False
@@ -188,13 +190,23 @@ class Executor:
                 return
             self._resumed_ms = self._runtime.monotonic_ms()
             scripts_begun = speculation.task.scripts_begun
-            if _has_ended(speculation):
+            if self._has_ended(replica, speculation):
                 self._propose_effects(replica, speculation)
                 replica.log_writer.touch(replica)
                 return
             if speculation.task.scripts_begun != scripts_begun:  # BUSY is timed for each script
                 self._running_since_ms = self._runtime.monotonic_ms()
                 replica.refusals.refuse_all(b"")
+
+    def _has_ended(self, replica: ReplicaBase, speculation: Speculation) -> bool:
+        """Resume a speculation for one time slice."""
+        began_ms = self._runtime.work_ms()
+        try:
+            return speculation.task.resume()
+        except RecordDamaged:
+            return True
+        finally:
+            replica.replay_ms += self._runtime.work_ms() - began_ms
 
     def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         """Propose the effects of a speculation; return whether the whole batch has run."""
@@ -367,11 +379,3 @@ def may_run_ahead(batch: Batch) -> bool:
         ):
             return False
     return not (batch.is_speculative or batch.is_alone or batch.is_abandoned)
-
-
-def _has_ended(speculation: Speculation) -> bool:
-    """Resume a speculation for one time slice."""
-    try:
-        return speculation.task.resume()
-    except RecordDamaged:
-        return True

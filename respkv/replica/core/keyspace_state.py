@@ -4,15 +4,17 @@ from typing import Final
 
 from respkv.consensus.raft import UNLIMITED, Raft
 from respkv.log.damage import LogDamaged
+from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Speculation
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
 SPECULATIVE: Final = (
     1  # it also has the effects of a wave of batches whose entries are not applied yet
 )
-LOST: Final = 2  # it is wrong, and is rebuilt from the local checkpoint and log
-DAMAGED: Final = 3  # it is wrong, and the local checkpoint may be unreadable
-DIVERGED: Final = 4  # it is wrong, and so is the local checkpoint
+PARTIAL: Final = 2  # it also has a part of the next entry, whose replay is paused
+LOST: Final = 3  # it is wrong, and is rebuilt from the local checkpoint and log
+DAMAGED: Final = 4  # it is wrong, and the local checkpoint may be unreadable
+DIVERGED: Final = 5  # it is wrong, and so is the local checkpoint
 
 
 class KeyspaceState:
@@ -27,6 +29,7 @@ class KeyspaceState:
         # The batches that have run as the entries after the last applied one, oldest first. Only the
         # last may still be executing. They outlast SPECULATIVE if the state is lost.
         self.wave: list[Speculation] = []
+        self.replay: EntryReplay | None = None  # exactly while PARTIAL
         self.damage: LogDamaged | None = None  # until the local files are known to avoid it
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
         self.reads_without_quorum = False
@@ -65,6 +68,19 @@ class KeyspaceState:
             self._enter(COMMITTED)
         return speculation
 
+    def pause_replay(self, replay: EntryReplay) -> None:
+        """COMMITTED becomes PARTIAL."""
+        if not self.is_lost:
+            self._enter(PARTIAL)
+            self.replay = replay
+
+    def resume_replay(self) -> EntryReplay | None:
+        """Remove and return the paused replay, if any, whose entry is being applied again."""
+        replay = self.replay
+        if replay is not None:
+            self._enter(COMMITTED)
+        return replay
+
     def mark_lost(self) -> None:
         """Discard the keyspace and its wave, of which some entry may never be applied."""
         self.wave = []
@@ -99,7 +115,7 @@ class KeyspaceState:
         self._enter(max(self.value, value))
 
     def _enter(self, value: int) -> None:
-        self.value = value
+        self.value, self.replay = value, None
         if value != SPECULATIVE:
             self._raft.notice_limit = UNLIMITED
         self.update_reads(False)

@@ -219,6 +219,8 @@ class ProposalPath(WritePath):
 
     def _end_growth(self, length_before: int) -> None:
         self._wave_timing.is_growing = False
+        if len(self.state.wave) > 1:  # the effects of the last batch may depend on the others
+            self.poison.mark_answered(self.state.wave[-2].index)
         for batch in self.proposals.sealed:
             if batch.is_announced and batch.state != RUNNING:  # the wave has not reached it
                 announce_end(self, batch)

@@ -63,6 +63,7 @@ class Checkpointer:
         self._served: list[Callable[[bool], None]] = []  # by the running one
         self._served_reasons: set[Reason] = set()  # likewise
         self._reclaim_index = 0  # the applied index when RECLAIM was last requested
+        self._replay_ms = 0  # of the entries that the running one covers
         self._requested_ms = 0
         self._is_urgent = False
 
@@ -113,7 +114,8 @@ class Checkpointer:
         # After a restart, a replica must know whether it has skipped the entry that a VOID names.
         has_voids = any([by > replica.applied_index for by in replica.raft.voids.values()])
         lacks_file = any([file.is_condemned for file in replica.store.records.files.values()])
-        return not (lacks_file or replica.state.is_lost or replica.awaits_record or has_voids)
+        is_in_doubt = has_voids or bool(replica.keyspace.unknown_counters)  # which are not saved
+        return not (lacks_file or replica.state.is_lost or replica.awaits_record or is_in_doubt)
 
     def save(self, then: Callable[[bool], None], is_urgent: bool) -> None:
         """Save all that is applied by now, and call `then` with whether that has succeeded.
@@ -154,6 +156,8 @@ class Checkpointer:
                     self._answer_requests(True)
             elif not replica.is_ahead:
                 self._begin(follows)
+            elif replica.state.replay is not None:
+                self._requested_ms = replica.runtime.monotonic_ms()
             elif replica.runtime.monotonic_ms() - self._requested_ms > COMMIT_WAIT_MS:
                 self._refuse("a script's writes are not committed")
         is_waiting = self._requests or self._digests.leader_index
@@ -189,7 +193,7 @@ class Checkpointer:
             rewrite_files(keyspace)
         elif Reason.MIRROR in reasons:
             store.use_files({}, store.attachments)
-        self.dirty_bytes = dirty_bytes(keyspace)
+        self.dirty_bytes, self._replay_ms = dirty_bytes(keyspace), replica.replay_ms
         self._checkpoint = KeyspaceCheckpoint(keyspace, replica.raft.semantics < PAGES_SEMANTICS)
         self.job.start(
             self._saving(self._checkpoint, state, takes_digest, takes_digest and is_cheap),
@@ -251,6 +255,7 @@ class Checkpointer:
             yield PAUSED
         yield from self._hooks.before_truncating(state.partition, state.index)
         self.record(state, b"", lambda: None)
+        self._replica.replay_ms -= self._replay_ms
         while self._saved.durable_index < state.index:
             yield PAUSED
         logger.debug(

@@ -110,4 +110,6 @@ class ConsistencyChecker:
                 newest,
             )
             reports[self._own_number] = SnapshotReport()
+            manager = self._managers[partition]
+            manager.outvoted.keep(manager.live_bytes())
             replica.mark_diverged()

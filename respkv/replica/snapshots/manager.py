@@ -15,6 +15,7 @@ from respkv.keyspace.snapshots.unsaved import detached_bytes
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, all_names, snapshot_name
 from respkv.log.spares import is_disk_full
+from respkv.replica.core.keyspace_state import DIVERGED
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
     SnapshotAck,
@@ -28,6 +29,7 @@ from respkv.replica.snapshots.digests import Digests
 from respkv.replica.snapshots.hooks import CheckpointHooks
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.log_retention import LogRetention
+from respkv.replica.snapshots.outvoted import OutvotedState
 from respkv.replica.snapshots.reclaimer import Reclaimer
 from respkv.replica.snapshots.saved_states import (
     SavedStates,
@@ -67,7 +69,7 @@ class SnapshotManager:
         self.checkpointer = Checkpointer(replica, self.saved, self._digests, self._retention, hooks)
         self.reclaimer = Reclaimer(replica, self.saved, self.checkpointer, self._retention)
         self._hooks = hooks
-        self._replica = replica
+        self.replica = replica
         self._fs = replica.store.volume.fs
         self._directory = replica.store.volume.directory
         self._waiting_peers: dict[int, None] = {}  # for a snapshot file
@@ -79,11 +81,14 @@ class SnapshotManager:
         self._loading = Job(replica.runtime)  # receives or opens a state to replace the replica's
         self.recovery = DamageRecovery(replica, self.saved, self._rebuild_if_lost)
         self.scrubber = Scrubber(replica, self.saved, self.checkpointer, self.recovery)
+        self.outvoted = OutvotedState(self.saved)
+        if replica.state.value == DIVERGED:  # the last process may not have had the time
+            self.outvoted.keep(self.live_bytes())
 
     @property
     def damage(self) -> LogDamaged | None:
         """The damage that this replica cannot repair by itself."""
-        return self._replica.state.damage or self.scrubber.damage
+        return self.replica.state.damage or self.scrubber.damage
 
     def close(self, then: Callable[[], None]) -> None:
         """Stop when the replica leaves this node; call `then` once nothing uses its files."""
@@ -106,7 +111,7 @@ class SnapshotManager:
     def remove_all(self) -> None:
         """Free the memory and the files of a partition that has left this node."""
         file_set = self.saved.file_set
-        self._replica.runtime.run_steps(freeing(self._replica.keyspace))
+        self.replica.runtime.run_steps(freeing(self.replica.keyspace))
         for manifest in file_set.manifests():
             file_set.remove_manifest(manifest)
         path = file_set.volume.path
@@ -119,18 +124,18 @@ class SnapshotManager:
 
     def voter_rank(self) -> int:
         """Return how many voters have a lower id than this node."""
-        raft = self._replica.raft
+        raft = self.replica.raft
         return len([voter for voter in raft.voters if voter < raft.node_id])
 
     def live_bytes(self) -> int:
         """Return the size of the partition's data on disk."""
-        records = sum([table.live_bytes for table in self._replica.keyspace.tables()])
-        attached = sum(self._replica.store.attachments.values())
-        return records + attached - detached_bytes(self._replica.keyspace)
+        records = sum([table.live_bytes for table in self.replica.keyspace.tables()])
+        attached = sum(self.replica.store.attachments.values())
+        return records + attached - detached_bytes(self.replica.keyspace)
 
     def request_digest(self) -> None:
         """As the leader, have the replicas compare their digests soon."""
-        replica, checkpointer = self._replica, self.checkpointer
+        replica, checkpointer = self.replica, self.checkpointer
         if replica.leads and not (replica.is_sole_voter or Reason.DIGEST in checkpointer.reasons):
             checkpointer.request(Reason.DIGEST)
             self._digests.announce()
@@ -143,7 +148,7 @@ class SnapshotManager:
     def inherit(self, keyspace: Keyspace, origin: list[int]) -> None:
         """Give a child its first state, as a snapshot would; again, if it was lost unsaved."""
         replica, configuration = (
-            self._replica,
+            self.replica,
             Configuration(keyspace.split.voters, [], origin=origin),
         )
         state = SnapshotName(snapshot_name(self.partition, INHERITED_INDEX, 1))
@@ -157,18 +162,18 @@ class SnapshotManager:
 
     def _load(self, state: SnapshotName, loading: Callable[[Backing], Work[None]]) -> None:
         """Run work that reads a saved state, and may give the replica a new keyspace."""
-        backing = self._replica.keyspace.backing.another()
+        backing = self.replica.keyspace.backing.another()
         self.saved.pinned.append(state.index)
 
         def ended() -> None:
-            if self._replica.keyspace.backing is not backing:
+            if self.replica.keyspace.backing is not backing:
                 backing.close()
             self.saved.unpin(state.index)
 
         self._loading.start(loading(backing), lambda: not self.saved.is_closed, ended)
 
     def _rebuild_if_lost(self) -> None:
-        replica = self._replica
+        replica = self.replica
         if replica.state.is_lost and not (
             replica.state.needs_snapshot
             or self.saved.is_inherited
@@ -179,7 +184,7 @@ class SnapshotManager:
 
     def _rebuilding(self, state: SnapshotName, backing: Backing) -> Work[None]:
         """Reopen the last saved state, after damage or a speculation that did not commit."""
-        replica = self._replica
+        replica = self.replica
         try:
             keyspace = yield from loading_state(backing, state, replica.initial_databases)
         except (LogDamaged, OSError) as error:
@@ -202,13 +207,15 @@ class SnapshotManager:
 
     def tick(self) -> None:
         """Advance one tick: start any needed rebuild or transfer, and resend lost chunks."""
-        raft = self._replica.raft
-        replica = self._replica
+        raft = self.replica.raft
+        replica = self.replica
         self.checkpointer.tick()
         self.reclaimer.tick()
         self.recovery.tick()
         self.scrubber.tick()
         self._rebuild_if_lost()
+        if self._receiver is not None or self._loading.is_running:
+            replica.poison.postpone_retry()
         for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
             if self.saved.base.index >= index:
                 self._waiting_peers[peer] = None
@@ -244,7 +251,7 @@ class SnapshotManager:
 
     def _serve_waiting_peers(self) -> None:
         """Start transfers. A snapshot file is written only once a follower that needs it responds."""
-        raft, state = self._replica.raft, self.saved.base
+        raft, state = self.replica.raft, self.saved.base
         for peer in list(self._waiting_peers):
             if raft.role != LEADER or not raft.is_member(peer) or peer in self._senders:
                 del self._waiting_peers[peer]
@@ -255,7 +262,7 @@ class SnapshotManager:
             elif self.saved.has_snapshot(state):
                 del self._waiting_peers[peer]
                 self._start_sending(peer, state)
-            elif self._replica.runtime.monotonic_ms() >= self._export_after_ms:
+            elif self.replica.runtime.monotonic_ms() >= self._export_after_ms:
                 self._is_exporting = True
                 self.saved.with_snapshot(state, self._exported)
 
@@ -263,11 +270,11 @@ class SnapshotManager:
         self._is_exporting = False
         if not ok:
             self.checkpointer.hurry()  # it would wait for the follower that waits for this export
-            self._export_after_ms = self._replica.runtime.monotonic_ms() + EXPORT_RETRY_MS
+            self._export_after_ms = self.replica.runtime.monotonic_ms() + EXPORT_RETRY_MS
 
     def _start_sending(self, peer: int, state: SnapshotName) -> None:
-        raft = self._replica.raft
-        source = OutgoingSnapshot(self._replica.runtime, state)
+        raft = self.replica.raft
+        source = OutgoingSnapshot(self.replica.runtime, state)
         configuration = raft.configuration_at(source.index).encode()
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
@@ -280,20 +287,20 @@ class SnapshotManager:
         sender = self._senders.pop(peer)
         sender.source.close()
         self._retention.is_sending = bool(self._senders)
-        if ok and sender.source.index < self._replica.raft.log.base_index:
+        if ok and sender.source.index < self.replica.raft.log.base_index:
             logger.warning(
                 "a follower of partition %d needs another snapshot, because the log was truncated "
                 "during the transfer. If this repeats, raise log-bytes-max and snapshot-log-bytes, "
                 "and avoid SAVE meanwhile",
                 self.partition,
             )
-        self._replica.raft.snapshot_sent(peer, sender.source.index, ok)
-        self._replica.log_writer.touch(self._replica)
+        self.replica.raft.snapshot_sent(peer, sender.source.index, ok)
+        self.replica.log_writer.touch(self.replica)
 
     def handle_ack(self, ack: SnapshotAck) -> None:
         """Handle a follower's acknowledgement: finish the transfer, or send the next chunk."""
         sender = self._senders.get(ack.sender)
-        raft = self._replica.raft
+        raft = self.replica.raft
         if sender is None or ack.index != sender.source.index or ack.term != raft.term:
             return
         if ack.done:
@@ -310,7 +317,7 @@ class SnapshotManager:
         return self._receiver is not None
 
     def _send_next(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:
-        raft = self._replica.raft
+        raft = self.replica.raft
         is_limited = sender.peer in raft.learners
         sender.is_held = is_limited and not raft.learner_limit.allows()
         if not sender.is_held:
@@ -318,15 +325,15 @@ class SnapshotManager:
             self._send(sender)
 
     def _send(self, sender: SnapshotSender[OutgoingSnapshot]) -> None:
-        raft = self._replica.raft
+        raft = self.replica.raft
         if raft.role == LEADER and sender.source.fetch(sender.offset, partial(self._send, sender)):
-            self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
+            self.replica.peers.send(sender.chunk(raft.node_id, raft.term))
 
     # --- receiving ---------------------------------------------------------------------------
 
     def handle_chunk(self, chunk: SnapshotChunk) -> None:
         """Handle a chunk from the leader, and install the snapshot once it is complete."""
-        replica = self._replica
+        replica = self.replica
         if (
             self.saved.is_closed
             or chunk.term != replica.raft.term
@@ -371,7 +378,7 @@ class SnapshotManager:
             why = "not enough disk space" if is_disk_full(error) else error
             logger.error("cannot receive a snapshot of partition %d: %s", self.partition, why)
             self._abandon_receiver()
-            self._receive_after_ms = self._replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
+            self._receive_after_ms = self.replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
 
     def _abandon_receiver(self) -> None:
         if self._receiver is not None:
@@ -379,7 +386,7 @@ class SnapshotManager:
             self._receiver = None
 
     def _install(self, receiver: IncomingSnapshot, chunk: SnapshotChunk) -> None:
-        replica, state = self._replica, receiver.state
+        replica, state = self.replica, receiver.state
         receiver.finish()
         self._receiver = None
         self.saved.snapshot_used_ms = replica.runtime.monotonic_ms()
@@ -389,7 +396,7 @@ class SnapshotManager:
         self, chunk: SnapshotChunk, state: SnapshotName, backing: Backing
     ) -> Work[None]:
         """Load a received snapshot, one chunk per step, then install it."""
-        replica = self._replica
+        replica = self.replica
         yield partial(self._fs.sync_directory, self._directory)
         try:
             keyspace = yield from load_state_incrementally(snapshot_chunks(backing, state), backing)
@@ -431,12 +438,12 @@ class SnapshotManager:
         )
         if self.saved.has_snapshot(state):
             self.saved.remove_snapshot(state)
-        self._receive_after_ms = self._replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
+        self._receive_after_ms = self.replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
         self._acknowledge(chunk, 0, done=False)
 
     def _acknowledge(self, chunk: SnapshotChunk, offset: int, done: bool) -> None:
-        raft = self._replica.raft
-        self._replica.peers.send(
+        raft = self.replica.raft
+        self.replica.peers.send(
             SnapshotAck(raft.node_id, chunk.sender, raft.term, chunk.index, offset, done)
         )
 

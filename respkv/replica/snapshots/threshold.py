@@ -1,4 +1,4 @@
-"""The sizes of the log at which work is due under `snapshot-log-bytes auto`."""
+"""The sizes of the log at which work is due under `snapshot-log-bytes auto`, and its cost."""
 
 from typing import Final
 
@@ -11,6 +11,13 @@ CHECKPOINT_BYTES_MIN: Final = 64 << 20  # a restart replays this much in a few s
 LOG_PER_DATA_BYTE: Final = 4
 LOG_PER_REWRITTEN_BYTE: Final = 32  # up to `AUTO_BYTES_MIN`
 LOG_PER_DIRTY_BYTE: Final = 16  # up to twice `CHECKPOINT_BYTES_MIN`
+REPLAY_MS: Final = 10_000  # a checkpoint is due when the log has taken this long to run
+COPIED_BYTES_PER_MS: Final = 50_000  # by a checkpoint or a transfer
+
+
+def replay_ms_max(copied_bytes: int) -> int:
+    """Return how long a replay may take, if copying this many bytes would avoid it."""
+    return max(REPLAY_MS, LOG_PER_DATA_BYTE * copied_bytes // COPIED_BYTES_PER_MS)
 
 
 def auto_log_bytes(data_bytes: int, wal: Wal, log_bytes_max: int) -> int:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.node.multiraft.leadership_transfer import REDIRECTING_QUIET_SECONDS
+from respkv.node.multiraft.leadership_transfer import REDIRECTING_QUIET_MS
 from respkv.wire.run import encode_command
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
@@ -61,7 +61,7 @@ def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
         ) as connection:
             connection.sendall(b"PING\r\n")
             assert replies_of(connection, 1) == [b"PONG"]
-            quiet_until = time.monotonic() + REDIRECTING_QUIET_SECONDS
+            quiet_until = time.monotonic() + REDIRECTING_QUIET_MS / 1000
             stopping.process.terminate()
             moved = []
             while len(moved) < 20:

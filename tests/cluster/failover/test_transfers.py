@@ -18,6 +18,7 @@ def transferring() -> Iterator[Scene]:
     """Yield a cluster, its leader, and a follower to which it has begun to send a snapshot."""
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "1mb") as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
+        cluster.advance(2)  # so that it needs no snapshot of the metadata group
         follower.kill()
         write(cluster, leader, 2 * KEYS)
         cluster.advance(5)

@@ -62,5 +62,5 @@ class PoisonMarks:
 
     def __setitem__(self, cell: int, value: int) -> None:
         self._cells[cell] = value
-        if cell == APPLYING:
+        if cell == APPLYING and value:
             self._host.simulation.poison_entries.applying(self._host, self._replica, value)

@@ -81,11 +81,13 @@ class WatchedReplica(Replica):
             self._host.world.count("values packed", packed)
             self._host.world.count("values unpacked", unpacked)
 
-    def _apply(self, entry: Entry, runs: list[Run] | None) -> int:
+    def _apply(self, entry: Entry, runs: list[Run] | None) -> bool:
         self._invariants.check_entry(self._host, self, entry)
         split = self.keyspace.split
         partitions, was_copying = split.partitions, split.halves is not None
-        applied = super()._apply(entry, runs)
+        if not super()._apply(entry, runs):
+            self._host.world.count("entries paused")
+            return False
         if split.partitions != partitions:
             self._host.simulation.splits.finished(self._host, self, entry)
         elif was_copying and split.halves is None:
@@ -96,7 +98,7 @@ class WatchedReplica(Replica):
         # A digest would find flipped bits. Within a wave, the keyspace has later entries too.
         if entry.index % DIGEST_EVERY == 0 and not (self._host.has_bit_flips or self.state.wave):
             self._invariants.state_seen(self._host, entry.index, state_digest(self.keyspace))
-        return applied
+        return True
 
     def log_alone(self, command: Command, *arguments: bytes) -> int:
         """Let faults strike at a step of a split."""

@@ -1,0 +1,1 @@
+"""The subcommands that inspect and repair a node."""

@@ -1,0 +1,57 @@
+"""`respkv skip-entry`: discards the log entry that a node is stuck on."""
+
+import argparse
+import json
+import time
+from typing import Final
+
+from respkv.cli.backup import common
+from respkv.remote.client import Refused, Unreachable
+from respkv.remote.errors import ToolError
+
+POLL_SECONDS: Final = 0.1
+_NEXT_STEP: Final = (
+    "The entry is not skipped yet. Start the node, and a majority of the partition's replicas, and "
+    "run this command again. While one of them can apply the entry, it is not skipped"
+)
+
+
+def skip_entry(arguments: list[str]) -> int:
+    """Return 0 once the entry is skipped."""
+    parser = argparse.ArgumentParser(
+        prog="respkv skip-entry",
+        description="Discard a log entry that crashes every node which applies it, even if a client "
+        "was told that its commands succeeded. The alarm entry_stuck names the entry.",
+        parents=[common.shared_options()],
+    )
+    parser.add_argument("index", type=int, metavar="INDEX", help="the entry's index in the log")
+    parser.add_argument("--partition", type=int, default=0, metavar="N", help="default: 0")
+    common.add_timeout_option(parser)
+    return common.run_reporting_errors(parser.prog, common.parse(parser, arguments), _run)
+
+
+def _run(options: argparse.Namespace) -> int:
+    partition, index = options.partition, options.index
+    commands = _skipped_commands(options)
+    if options.json:
+        print(json.dumps({"partition": partition, "index": index, "commands": commands}))
+    else:
+        print(f"Entry {index} of partition {partition} is skipped. It had: {commands}")
+    return 0
+
+
+def _skipped_commands(options: argparse.Namespace) -> str:
+    """Keep approving the skip. The node may be in another attempt, or restarting after one."""
+    deadline = time.monotonic() + options.timeout
+    while True:
+        try:
+            with options.target.connect() as client:
+                argv = "RESPKV.SKIP", str(options.partition), str(options.index)
+                commands: str = client.call_text(*argv)
+                return commands
+        except (Refused, Unreachable) as error:
+            if isinstance(error, Refused) and "TRYAGAIN" not in str(error):
+                raise
+            if time.monotonic() > deadline:
+                raise ToolError(f"{error}. {_NEXT_STEP}") from None
+        time.sleep(POLL_SECONDS)

@@ -1,0 +1,50 @@
+"""Names the commands of a log entry for an operator, without copying or showing their values."""
+
+from collections import Counter
+from typing import Final
+
+from respkv.commands.table import lookup
+from respkv.entry import COMMANDS, FORWARDED, Entry
+from respkv.replica.protocol.forward import commands_of
+from respkv.storage.damage import SHOWN_KEY_BYTES_MAX, shown_key
+
+KINDS_MAX: Final = 8
+LINES_MAX: Final = 200_000  # of RESP; reading this many takes about 0.1 s
+_FRAMING: Final = (b"MULTI", b"EXEC", b"SELECT", b"RESPKV.AUTHOR", b"RESPKV.WATCHED")
+
+
+def summary_of(entry: Entry) -> str:
+    """Return text such as "SET 'order', 15 x SORT 'prices'": each command with its first key."""
+    payload = commands_of(entry) if entry.kind in (COMMANDS, FORWARDED) else b""
+    counts: Counter[bytes] = Counter()
+    keys: dict[bytes, bytes] = {}
+    at = lines = 0
+    while at < len(payload) and lines < LINES_MAX:
+        count, at = _header(payload, at)
+        words = []
+        for number in range(min(count, LINES_MAX)):
+            size, at = _header(payload, at)
+            if number < 2:
+                words.append(payload[at : at + min(size, SHOWN_KEY_BYTES_MAX)])
+            at += size + 2
+        lines += count + 1
+        name = words[0].upper()
+        if name not in _FRAMING:
+            counts[name] += 1
+            command = lookup(name)
+            if command is not None and command.keys[0] == 1:
+                keys.setdefault(name, words[-1])
+    parts = [_part(name, count, keys.get(name)) for name, count in counts.items()]
+    has_more = at < len(payload) or len(parts) > KINDS_MAX
+    return ", ".join(parts[:KINDS_MAX] + ["and more"] * has_more) or "no command"
+
+
+def _header(payload: bytes, at: int) -> tuple[int, int]:
+    """Return the number in the line that begins an array or a string, and the end of that line."""
+    end = payload.index(b"\r\n", at)
+    return int(payload[at + 1 : end]), end + 2
+
+
+def _part(name: bytes, count: int, key: bytes | None) -> str:
+    times = f"{count:,} x " if count > 1 else ""
+    return times + name.decode(errors="replace") + ("" if key is None else f" {shown_key(key)}")
