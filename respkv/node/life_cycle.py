@@ -99,7 +99,7 @@ class LifeCycle:
         self._is_log_open = False
         self._is_freeing = False
         self._is_writing_backup_state = False
-        self._is_stopping = False
+        self.is_stopping = False
         self._synced_ms = 0  # when `everysec` last began a sync
         memory_limit = MemoryLimit(config, environment.memory_limit_bytes)
         storage = runtime.storage = NodeStorage(fs, directory)
@@ -277,7 +277,7 @@ class LifeCycle:
             while not cluster.partitions.knows_leaders() and now_ms() < deadline_ms:
                 yield LOADING_POLL_SECONDS
             yield from cluster.health.replaying()
-        if not self._is_stopping:
+        if not self.is_stopping:
             self._ready()
 
     def _replaying_alone(self) -> Waits:
@@ -331,7 +331,7 @@ class LifeCycle:
             # Retry the records that did not fit on the disk. A command larger than the spare
             # segments can hit a full disk even though all spares exist.
             runtime.request_end_of_turn()
-        elif not self._is_stopping:
+        elif not self.is_stopping:
             runtime.log_writer.seal()
         self._disk_watch.tick()
         self._damage_watch.tick()
@@ -368,7 +368,7 @@ class LifeCycle:
         node.memory_limit.tick(node.replicas(), node.memory)
         runtime.storage.tick(config["cache-memory"])
         # A fast writer fills a segment within a second. A full disk is retried once a second.
-        if (ticks % TICKS_PER_SECOND == 0 or not runtime.wal.full) and not self._is_stopping:
+        if (ticks % TICKS_PER_SECOND == 0 or not runtime.wal.full) and not self.is_stopping:
             self._disk_space.replenish_spares()
 
     def _tick_backups(self) -> None:
@@ -376,7 +376,7 @@ class LifeCycle:
         backups = self.node.backups
         backups.tick()
         state = backups.unwritten_state()
-        if state is not None and not (self._is_writing_backup_state or self._is_stopping):
+        if state is not None and not (self._is_writing_backup_state or self.is_stopping):
             self._is_writing_backup_state = True
             self._runtime.run_blocking(partial(backups.write, state), self._backup_state_written)
 
@@ -401,7 +401,7 @@ class LifeCycle:
     def ending_service(self) -> Waits:
         """Transfer leadership, stop listening, let proposals commit, and close the clients."""
         node, runtime = self.node, self._runtime
-        self._is_stopping = True
+        self.is_stopping = True
         if self.cluster is not None and not node.loading:
             yield from self.cluster.leadership_transfer.before_stop()
             yield from redirect_clients_before_stop(node, self.cluster.partitions.router)

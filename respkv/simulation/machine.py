@@ -215,15 +215,19 @@ class Machine(Host):
     def shut_down(self) -> None:
         """Stop gracefully, as on SIGTERM."""
         life_cycle = self.life_cycle
-        self._wait_through(chain(life_cycle.ending_service(), life_cycle.closing_files()))
+        if not life_cycle.is_stopping:
+            self._wait_through(chain(life_cycle.ending_service(), life_cycle.closing_files()))
 
     def _wait_through(self, waits: Waits) -> None:
         seconds = None if self.has_failed else next(waits, None)
         if seconds is not None:
             self.loop.call_later(seconds, partial(self._wait_through, waits))
         elif not self.has_failed:
-            self.world.count("clean stops")
-            self.crash(power_loss=False)
+            self.stopped_cleanly()
+
+    def stopped_cleanly(self) -> None:
+        """End the process, which has closed its files; a hook for subclasses."""
+        self.crash(power_loss=False)
 
     def crash(self, power_loss: bool) -> None:
         """Stop immediately. A power loss also drops or tears unsynced writes."""

@@ -49,6 +49,7 @@ class _Machine(Machine):
         self._network = network
         self.may_exit = False  # if set, a refusal to start is expected and only stops this node
         self._engine: engine.Engine | None = None
+        self.cpu_ms = 0  # that a test's slow commands have taken
         self._clock_checks = (0, 0)  # clock checks: at which time, and how many
 
     def boot(self) -> None:
@@ -66,6 +67,9 @@ class _Machine(Machine):
         outer_engine, engine._engine = engine._engine, self._engine
         try:
             call()
+        except (MemoryError, ImportError) as error:  # a test has injected it
+            self.log.append(f"the process ends with {error!r}")
+            self.crash(power_loss=False)
         except Exception as error:
             if self.may_exit and isinstance(error, ForeignDirectory | CommittedEntryConflict):
                 self.log.append(str(error))
@@ -84,6 +88,9 @@ class _Machine(Machine):
         if (frame.sender, frame.recipient) not in network.network.cut:
             delay = network.latency(frame.sender, frame.recipient)
             self.world.after(delay, lambda: network._deliver(frame))
+
+    def work_ms(self) -> int:
+        return self.cpu_ms
 
     def is_time_up(self, began_ms: int) -> bool:
         """Count clock checks, since virtual time does not pass while a script runs."""
@@ -231,6 +238,8 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         names = [name.removeprefix("--") for name in options[::2]]
         settings = {"cluster-enabled": "yes", "cluster-peers": addresses_of(count)}
         settings.update(zip(names, options[1::2], strict=True))
+        if not settings["cluster-peers"]:
+            del settings["cluster-peers"]
         if settings["cluster-enabled"] == "yes":
             settings["databases"] = "1"
         self.world = World(seed)
@@ -258,6 +267,11 @@ class SimulatedCluster(Cluster[SimulatedNode]):
             if error is not None:
                 raise error
         assert self.errors_logged() == []
+
+    @property
+    def current(self) -> SimulatedNode | None:
+        """The node whose code is running, for a fault that is injected into that code."""
+        return next((node for node in self.nodes if node.machine is self._network.current), None)
 
     def start_joining_node(self) -> str:
         """Append a node with the first one's options that asks to join; return its id."""
@@ -323,3 +337,18 @@ class SimulatedReplicatedCluster(SimulatedCluster, ReplicatedCluster[SimulatedNo
     def __init__(self, *options: str, **others: Any) -> None:
         super().__init__("--cluster-enabled", "no", *options, **others)
         self.clients = [node.redis() for node in self.nodes]
+
+
+class SimulatedServer(SimulatedCluster):
+    """A standalone server, which is `nodes[0]`."""
+
+    def __init__(self, *options: str, seed: int = 1) -> None:
+        mode = "--cluster-enabled", "no", "--cluster-peers", ""
+        super().__init__(*mode, *options, count=1, seed=seed)
+
+    def leader(self) -> SimulatedNode:
+        return self.nodes[0]
+
+    def _unsettled(self) -> str:
+        machine = self.nodes[0].machine
+        return "it is loading" if machine.alive and machine.node.loading else ""

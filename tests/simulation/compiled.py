@@ -45,6 +45,7 @@ NOT_CONSTANT = {
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
+    "respkv/replica/apply/poison_entries.py": "RETRY_TICKS",
     "respkv/scripts/lua_state.py": "READ_CHECKPOINTS_MAX",
 }
 # The excluded modules define exception classes, which mypyc cannot compile, or run only briefly.
@@ -54,7 +55,16 @@ SIMULATOR_MODULES = sorted(
     if not path.name.startswith("test_")
     and path.parent.name != "gray"
     and path.stem
-    not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
+    not in (
+        "commands",
+        "compiled",
+        "data",
+        "poison_entries",
+        "growth",
+        "replacement",
+        "runs",
+        "upgrades",
+    )
 )
 # For the workers of the directed scenarios, which subclass compiled classes.
 USE_SOURCE = (

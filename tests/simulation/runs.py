@@ -20,6 +20,7 @@ from respkv.replica.apply import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.harness.reports import commit, write_report
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
+from tests.simulation.model.commands import observed_writes
 from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
 
@@ -79,7 +80,8 @@ def _result_of(simulation: Callable[[int], Cluster], seed: int, seconds: int) ->
     internal_errors = transaction.internal_errors
     failure = ""
     try:
-        cluster.run(seconds)
+        with observed_writes(cluster.before_write):
+            cluster.run(seconds)
         if transaction.internal_errors != internal_errors:
             failure = "a command handler failed with an internal error"
     except AssertionError as error:

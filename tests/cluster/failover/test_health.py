@@ -232,7 +232,8 @@ def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluste
     first.launch()
     for _ in range(20):
         nodes.advance(0.1)
-        assert readiness(first) in ("no_leader", "no_quorum")
+        assert readiness(first) in ("loading", "no_leader", "no_quorum")
+    assert readiness(first) in ("no_leader", "no_quorum")
     second.launch()
     nodes.advance(3)
     assert readiness(first) == readiness(second) == "ready"

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from respkv.cluster.topology import Topology
 from respkv.consensus.raft import BY_TRANSFER, FOLLOWER
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.replica.core.reads import LONG_ON_FOLLOWER
@@ -86,7 +87,7 @@ class Cluster(Machines[SimulatedNode]):
         self.faults = Faults(self, calm)
         numbers = range(1, self.size + spares + 1)
         self.nodes = {number: SimulatedNode(self, number) for number in numbers}
-        self.poison_entries = PoisonEntryFaults(self.world)
+        self.poison_entries = PoisonEntryFaults(self)
         self.blocking = BlockingWorkload(self.world, self.databases)
         self.scripts = Scripts(self.world, self.databases)
         workloads: list[CallSource] = [self.workload] * self.workload.clients
@@ -102,6 +103,7 @@ class Cluster(Machines[SimulatedNode]):
         self.readmitted: set[str] = set()  # ids of nodes that are allowed to replace lost ones
         self.gone: set[int] = set()  # machines whose original node was removed
         self.expected_errors: set[bytes] = {LONG_ON_FOLLOWER}  # refusals that begin with ERR
+        self.current: SimulatedNode | None = None  # the node whose code is running
         self.served: set[int] = set()  # partitions in which an operation succeeded recently
 
     def set_layout(self, layout: Layout) -> None:
@@ -145,8 +147,13 @@ class Cluster(Machines[SimulatedNode]):
             if connection is not None and connection.node is node:
                 self.world.after(MILLISECOND, connection.break_off)
         super().node_died(node, power_loss)
-        delay = self.repairs.outages.pop(node.id, 0) or self.faults.restart_delay()
+        delay = self.repairs.outages.pop(node.id, 0) or self.faults.restart_delay(node)
         self.world.after(delay, lambda: self.restart(node))
+
+    def before_write(self, keyspace: Keyspace, _: list[bytes]) -> None:
+        """Pass the beginning of a write's handler to the node that runs it, if any."""
+        if self.current is not None:
+            self.current.before_write(keyspace)
 
     def retired(self, node: SimulatedNode) -> None:
         """Hook: a node was removed from the cluster and has exited."""

@@ -31,6 +31,7 @@ class Faults:
         self.world = cluster.world
         self.over = False
         self._healed = False
+        self._restarts_at_once: set[int] = set()  # so that a node crashes in recovery repeatedly
         pick = self.world.rng.below
         self.crashes = (0, 30, 80, 200)[pick(4)]
         self.pauses = (0, 20, 60)[pick(3)]
@@ -65,7 +66,12 @@ class Faults:
         self.kills_of_scripts = 400  # per mille of long steps
         self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
         self.saves = (0, 0, 30)[pick(3)]  # BGSAVE
+        self.clean_stops = (0, 15)[pick(2)]
+        self.recovery_crashes = (0, 400)[pick(2)]  # per mille of restarts
+        self.failed_writes = (0, 0, 3000)[pick(3)]  # one in this many handlers fails; 0: none
+        self.slow_writes = 0 if calm else (0, 500)[pick(2)]  # per mille
         self.limits = Limits()
+        self.limits.retry_ticks, self.limits.replay_ms = 8, 3_000
         if pick(2) and not calm:
             self.limits.attached_elements = 4
             self.limits.saves_pages = self.world.seed % 11 > 3
@@ -145,10 +151,11 @@ class Faults:
             node.resume()
             self.cluster.restart(node)
 
-    def restart_delay(self) -> int:
+    def restart_delay(self, node: "SimulatedNode") -> int:
         """Return how long a crashed node stays down."""
         # After healing, a poison entry may still crash each node twice, one node after another.
-        if self.amnesia_tests or self._healed:
+        if self.amnesia_tests or self._healed or node.id in self._restarts_at_once:
+            self._restarts_at_once.discard(node.id)
             return self.world.between(1, 60) * MILLISECOND
         return self.world.between(20, 4000) * MILLISECOND
 
@@ -165,6 +172,8 @@ class Faults:
                 node.crash(power_loss=world.happens(700))
             else:
                 node.disk.crash_at = node.disk.operations + world.between(0, 6)
+        if world.happens(self.clean_stops) and node.booted:
+            node.handle(node.shut_down)
         if world.happens(self.pauses):
             self.pause(node, world.between(100, 3000))
         if world.happens(self.cuts):
@@ -211,13 +220,18 @@ class Faults:
         return self.cluster.nodes[self.world.between(1, len(self.cluster.nodes))]
 
     def booting(self, node: "SimulatedNode") -> None:
-        """Possibly make a starting node crash at one of the disk operations of bootstrap."""
-        if (
-            not self.over
-            and not node.announced_cluster
-            and self.world.happens(self.bootstrap_crashes)
+        """Possibly make a starting node crash at one of the disk operations of bootstrap or recovery."""
+        world, is_new = self.world, not (node.announced_cluster or node.has_joined)
+        if self.over or not world.happens(
+            self.bootstrap_crashes if is_new else self.recovery_crashes
         ):
-            node.disk.crash_at = node.disk.operations + self.world.between(0, 30)
+            return
+        world.count("crashes aimed at recovery", not is_new)
+        self._restarts_at_once.add(node.id)
+        if is_new or world.happens(500):
+            node.disk.crash_at = node.disk.operations + world.between(0, 30)
+        else:  # in the replay
+            node.later(world.between(0, 40 * MILLISECOND), partial(node.crash, world.happens(500)))
 
     def _wipe(self) -> None:
         """Wipe one node's disk permanently, once the cluster has bootstrapped."""

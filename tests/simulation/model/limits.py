@@ -8,9 +8,10 @@ from respkv.keyspace.cache import value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.keyspace.snapshots import unsaved
 from respkv.node.split import leader
+from respkv.replica.apply import poison_entries
 from respkv.replica.core import execution, writes
 from respkv.replica.protocol import snapshot_transfer
-from respkv.replica.snapshots import checkpointer
+from respkv.replica.snapshots import checkpointer, threshold
 from respkv.scripts import lua_state
 
 APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
@@ -20,6 +21,8 @@ READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
 SPLIT_KEYS = leader.STEP_KEYS
 PAGES_SEMANTICS = checkpointer.PAGES_SEMANTICS
+RETRY_TICKS = poison_entries.RETRY_TICKS
+REPLAY_MS = threshold.REPLAY_MS
 
 
 class Limits:
@@ -33,6 +36,8 @@ class Limits:
         self.saves_pages = True  # False: collections are saved whole, as before `cluster upgrade`
         self.partitions = PARTITIONS_MAX
         self.split_keys = SPLIT_KEYS
+        self.retry_ticks = RETRY_TICKS
+        self.replay_ms = REPLAY_MS
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
     def apply(self) -> None:
@@ -44,6 +49,8 @@ class Limits:
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
         for module in (checkpointer, unsaved):
             vars(module)["PAGES_SEMANTICS"] = PAGES_SEMANTICS if self.saves_pages else sys.maxsize
+        vars(poison_entries)["RETRY_TICKS"] = self.retry_ticks
+        vars(threshold)["REPLAY_MS"] = self.replay_ms
         vars(leader)["STEP_KEYS"] = self.split_keys
         vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

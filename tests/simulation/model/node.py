@@ -8,6 +8,7 @@ from respkv.cluster.join import Answer
 from respkv.cluster.topology import Topology
 from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change
 from respkv.log.damage import ForeignDirectory, LogDamaged
 from respkv.log.segment import segment_names
@@ -26,11 +27,14 @@ from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import check_durable
+from tests.simulation.model.zeroed_blocks import check_zeroed_block
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
 
 SAMPLES = 5  # keys sampled per eviction
+SLOW_WRITE_MS = 20
+REPLAY_IN_ONE_TURN_MS_MAX = 1_000  # each of five partitions may take a slice, and a wave more
 
 
 class RecordingNotifier(Notifier):
@@ -70,6 +74,9 @@ class SimulatedNode(Machine):
         self.lost_disk: FaultyDisk | None = None
         self.readmitted = False
         self.has_bit_flips = False
+        self.writes_until_failure = 0  # in the entry being applied; 0: none fails
+        self._work_ms = 0
+        self._replay_ms = 0  # of the running event
         self.has_dropped_state = False  # to make room for a snapshot; a restart then misses it
         self.given_up: list[FaultyDisk] = []  # disks of voters that were removed as lost
         self.has_joined = False  # at any time in this run
@@ -93,6 +100,7 @@ class SimulatedNode(Machine):
         self.process = Process()
         self.notifier = RecordingNotifier(self.simulation)
         self._was_full = False
+        self.writes_until_failure = 0
         self._forwarded: set[tuple[int, int, int]] = set()
         self.node.environment.configure(lambda _: self.id * 2 - 2)
         self.node.environment.refuses_huge = False
@@ -107,6 +115,7 @@ class SimulatedNode(Machine):
     def _join(self) -> None:
         if self.is_standalone:
             self.world.count("standalone starts")
+            self.has_joined = True
             super()._join()
             return
         self.simulation.invariants.check_bootstrap(self)
@@ -186,9 +195,16 @@ class SimulatedNode(Machine):
 
     def guard(self, call: Callable[[], object]) -> None:
         """Run node code, and handle simulated crashes and disk errors."""
+        outer, self.simulation.current, self._replay_ms = self.simulation.current, self, 0
+        try:
+            self._run_guarded(call)
+        finally:
+            self.simulation.current = outer
+
+    def _run_guarded(self, call: Callable[[], object]) -> None:
         try:
             self.process.run(call)
-        except PoisonCrash:
+        except (PoisonCrash, MemoryError, ImportError):
             self.crash(power_loss=False)
         except SimulatedCrash:
             self.crash(power_loss=self.world.happens(self.power_losses))
@@ -212,12 +228,39 @@ class SimulatedNode(Machine):
         else:
             if self.storage.damage_found and not (self.has_bit_flips or self.has_dropped_state):
                 raise Violation(f"node {self.id} finds damage that no fault has caused")
+            if self._replay_ms > REPLAY_IN_ONE_TURN_MS_MAX:
+                raise Violation(f"node {self.id} replays for {self._replay_ms} ms without a pause")
             if self.booted and not self.has_failed:
                 self.world.count("disks full", bool(self.node.write_refusal) > self._was_full)
                 self._was_full = bool(self.node.write_refusal)
                 self.simulation.invariants.check(self)
 
     # --- faults --------------------------------------------------------------------------------
+
+    def work_ms(self) -> int:
+        """Return the CPU time of the slow writes."""
+        return self._work_ms
+
+    def before_write(self, keyspace: Keyspace) -> None:
+        """Let a write be slow, or meet a fault of the machine."""
+        world, faults = self.world, self.simulation.faults
+        if world.happens(faults.slow_writes):
+            self._work_ms += SLOW_WRITE_MS
+            self._replay_ms += SLOW_WRITE_MS * keyspace.context.is_replayed
+        if self.writes_until_failure:
+            self.writes_until_failure -= 1
+            if not self.writes_until_failure:
+                world.count("crashes on poison entries")
+                raise MemoryError
+        if faults.failed_writes and not faults.over and not world.rng.below(faults.failed_writes):
+            world.count("faults in handlers")
+            raise (MemoryError, ImportError)[world.rng.below(2)]
+
+    def stopped_cleanly(self) -> None:
+        """Check a copy of the disk, on which a block of the log is lost."""
+        self.world.count("clean stops")
+        check_zeroed_block(self.world, self.disk)
+        super().stopped_cleanly()
 
     def step_time(self) -> int:
         """Return the duration of a step, which is occasionally a thousand times the usual one."""

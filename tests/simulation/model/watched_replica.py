@@ -82,12 +82,12 @@ class WatchedReplica(Replica):
             self._host.world.count("values unpacked", unpacked)
 
     def _apply(self, entry: Entry, runs: list[Run] | None) -> bool:
-        self._invariants.check_entry(self._host, self, entry)
         split = self.keyspace.split
         partitions, was_copying = split.partitions, split.halves is not None
         if not super()._apply(entry, runs):
             self._host.world.count("entries paused")
             return False
+        self._invariants.check_entry(self._host, self, entry)
         if split.partitions != partitions:
             self._host.simulation.splits.finished(self._host, self, entry)
         elif was_copying and split.halves is None:
