@@ -9,9 +9,9 @@ from mypy_extensions import u32
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
-from respkv.log.batch_reader import BatchReader, SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.records import entries_of
+from respkv.log.segment import BatchReader, SegmentFile
 
 READ_ENTRIES_MAX: Final = 1_024
 READ_BYTES_MAX: Final = 1 << 20

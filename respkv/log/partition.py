@@ -4,7 +4,6 @@ from bisect import bisect_left
 
 from respkv.entry import CONFIGURATION, NOOP, VOID, Entry
 from respkv.errors import InvariantViolation
-from respkv.log.batch_reader import SegmentFile
 from respkv.log.entry_index import EntryIndex
 from respkv.log.records import (
     Batch,
@@ -19,6 +18,7 @@ from respkv.log.records import (
     pack_configuration,
     unpack_records,
 )
+from respkv.log.segment import SegmentFile
 
 Configurations = list[tuple[int, bytes]]
 """(index, payload), ascending: as of the snapshot, then all later ones. Empty: never changed."""

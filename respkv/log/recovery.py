@@ -3,12 +3,11 @@
 The numbered rules are those of `DESIGN.md` in this folder.
 """
 
-from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import RecoveredPartition, replay
 from respkv.log.records import Batch, Dropped, LoggedEntry, SnapshotMark
-from respkv.log.segment import Segment, scan_segment, segment_names, segment_number
+from respkv.log.segment import Segment, SegmentFile, scan_segment, segment_names, segment_number
 from respkv.steps import Steps, finish
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from respkv.entry import NOOP, Entry
-from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import (
     STATE_PREFIXES,
@@ -36,6 +35,7 @@ from respkv.log.records import (
 from respkv.log.recovery import Recovery, recover
 from respkv.log.segment import (
     Segment,
+    SegmentFile,
     read_damaged_segment,
     read_segment,
     segment_name,

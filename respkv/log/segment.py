@@ -1,4 +1,4 @@
-"""Reads WAL segment files, for recovery and for salvage."""
+"""Reads WAL segment files: entirely for recovery and salvage, or one batch at a time."""
 
 import struct
 from collections.abc import Iterator
@@ -21,6 +21,7 @@ from respkv.log.records import (
 _PREFIX: Final = "wal-"
 _DIGITS: Final = 16
 _SALT: Final = struct.Struct("<Q")
+_READ_AHEAD_BYTES: Final = 32 << 10  # one system call serves many small batches
 
 
 def segment_name(number: int) -> str:
@@ -167,3 +168,48 @@ def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
             if batch is not None:
                 yield batch
         at = data.find(needle, at + 1)
+
+
+class SegmentFile:
+    """One incarnation of a segment file: recycling gives the file a new name and a new salt."""
+
+    def __init__(self, fs: FileSystem, path: str, salt: int) -> None:
+        self.fs = fs
+        self.path = path
+        self.salt = salt
+
+
+class BatchReader:
+    """A buffered segment reader; batches written after it was opened may not be visible."""
+
+    def __init__(self, segment: SegmentFile) -> None:
+        self._salt = segment.salt
+        self._file = segment.fs.open(segment.path)
+        self._size = self._file.size()
+        self._window = b""
+        self._window_at = 0
+
+    def batch_at(self, offset: int) -> Batch | None:
+        """Return the batch at `offset`, None if there is no valid one."""
+        if not self._load(offset, BATCH_HEADER.size):
+            return None
+        _, _, salt, _, _, size, _ = BATCH_HEADER.unpack_from(self._window, offset - self._window_at)
+        if salt != self._salt or not self._load(offset, BATCH_HEADER.size + size):
+            return None
+        batch = unpack_batch(self._window, offset, salt, self._window_at)
+        if size > _READ_AHEAD_BYTES:
+            self._window = b""  # release the buffer: the batch has its own copy
+        return batch
+
+    def close(self) -> None:
+        """Close the file."""
+        self._file.close()
+
+    def _load(self, offset: int, size: int) -> bool:
+        """Read this range into the buffer; return False if it extends past the end of the file."""
+        if offset + size > self._size:
+            return False
+        if offset < self._window_at or offset + size > self._window_at + len(self._window):
+            self._window = self._file.read_at(offset, max(size, _READ_AHEAD_BYTES))
+            self._window_at = offset
+        return len(self._window) >= size

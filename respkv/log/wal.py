@@ -11,7 +11,6 @@ from typing import Final, NoReturn
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
-from respkv.log.batch_reader import SegmentFile
 from respkv.log.directory import (
     has_identity,
     refuse_missing_log,
@@ -39,7 +38,7 @@ from respkv.log.records import (
     pack_entry_head,
 )
 from respkv.log.recovery import Recovery
-from respkv.log.segment import Segment, segment_name
+from respkv.log.segment import Segment, SegmentFile, segment_name
 from respkv.log.spares import SPARES_TARGET, DiskFull, Opening, Recycling, Spares, is_disk_full
 from respkv.steps import Steps, failure_of, finish
 

@@ -20,7 +20,6 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.halves import SplitState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
-from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import STATE_PREFIXES, has_identity, refuse_missing_log, state_file
 from respkv.log.entry_index import EntryIndex
@@ -36,7 +35,7 @@ from respkv.log.records import (
     unpack_records,
 )
 from respkv.log.recovery import recover
-from respkv.log.segment import read_damaged_segment, segment_names
+from respkv.log.segment import SegmentFile, read_damaged_segment, segment_names
 from respkv.log.snapshot import SnapshotName, original_names, read_snapshot, snapshot_name
 from respkv.node.multiraft import cluster_file
 from respkv.steps import Steps
