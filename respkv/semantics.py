@@ -8,7 +8,7 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 
 from typing import Final
 
-SEMANTICS: Final = 7  # the newest that this release supports
+SEMANTICS: Final = 8  # the newest that this release supports
 DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 
 # Removing a large part of a set or sorted set rebuilds the rest, instead of removing members one by

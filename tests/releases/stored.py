@@ -1,4 +1,4 @@
-"""What the archives hold since 0.4.0: documents, indexes, and every kind of record and value file.
+"""What the archives of 0.4.0 hold: documents, indexes, and every kind of record and value file.
 
 The last changes to each kind of data are only in the WAL.
 """
