@@ -36,6 +36,7 @@ from respkv.node.host.option_warnings import (
     warn_of_empty_secret,
     warn_of_no_password,
 )
+from respkv.node.host.preloading import CannotPreload
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.serve import Serve
 from respkv.node.serve import serve as serve_node
@@ -167,6 +168,7 @@ def _exit_status(run: Callable[[], int], directory: str) -> int:
         logging.getLogger("respkv").critical("%s", error)
         return 2
     except (
+        CannotPreload,
         DirectoryLocked,
         LogDamaged,
         UnknownFormat,

@@ -16,4 +16,8 @@ def install_command(extra: str) -> str:
     """Return a shell command that installs an extra into this environment, from any directory."""
     python, packages = shlex.quote(sys.executable), shlex.join(EXTRAS[extra])
     command = f"{python} -m pip install {packages}"
-    return command if find_spec("pip") else f"{python} -m ensurepip && {command}"
+    try:
+        lacks_pip = find_spec("pip") is None
+    except (ImportError, OSError):  # perhaps the fault that has made the extra's import fail
+        lacks_pip = False
+    return f"{python} -m ensurepip && {command}" if lacks_pip else command

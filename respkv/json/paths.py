@@ -90,7 +90,7 @@ class PlainPath(Path):
 
 class QueryPath(Path):
     def __init__(self, text: str) -> None:
-        from respkv.json.queries import Query  # only users of queries pay for the import
+        from respkv.json.queries import Query  # slow to import, and tools seldom need it
 
         super().__init__(text)
         self._query = Query(self.jsonpath, NAME)

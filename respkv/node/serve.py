@@ -7,6 +7,7 @@ from typing import Protocol
 from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
+from respkv.node.host.preloading import preload
 from respkv.node.host.preparation import Preparation
 from respkv.node.node import Node
 from respkv.node.process import Process
@@ -34,10 +35,12 @@ def serve(
     Tests inject disk faults through `fs`, and through `datasync`, which syncs the WAL.
 
     Raises:
-        DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: a fatal error.
+        CannotPreload, DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: a fatal
+            error.
     """
     system.share_heap()
     syncer = SyncHelper(datasync) if system.has_sync_process else Syncer(datasync)
+    preload()  # after the fork, so that the fsync process stays small
     files = RealFileSystem() if fs is None else fs
 
     async def main() -> None:

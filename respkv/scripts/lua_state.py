@@ -11,8 +11,10 @@ reply is passed to Lua.
 import logging
 from functools import cache
 from itertools import islice
+from pathlib import Path
 from typing import Any, Final
 
+import respkv
 from respkv import REDIS_VERSION
 from respkv.commands.common.lost_values import lost_error
 from respkv.errors import CommandError, ScriptTooSlow
@@ -57,7 +59,7 @@ class LuaState:
     """One Lua state with its sandbox, and the script that is running in it."""
 
     def __init__(self) -> None:
-        from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
+        from lupa.lua51 import LuaRuntime  # 8 ms that the tools need not pay for
 
         system.use_ascii_letters()
         self._runtime: Any = LuaRuntime(
@@ -87,7 +89,7 @@ class LuaState:
         self._added: list[Any] = []  # arguments of a call, received in batches
         self._pending: Any = iter(())  # words or strings of a reply that Lua has not read yet
         load = self._runtime.eval(b"loadstring")
-        sandbox, *others = map(load, _own_chunks())
+        sandbox, *others = map(load, sandbox_chunks())
         table = self._runtime.table_from
         chunks = dict(zip([name.encode() for name in _CHUNKS[1:]], others, strict=True))
         (
@@ -402,16 +404,14 @@ class LuaState:
 
 
 @cache
-def _own_chunks() -> tuple[bytes, ...]:
+def sandbox_chunks() -> tuple[bytes, ...]:
     """Return the sandbox's Lua files, compiled once: that is the slowest part of a new state."""
-    from importlib.resources import files
-
     from lupa.lua51 import LuaRuntime
 
     compiled = LuaRuntime(encoding=None, register_builtins=False).eval(
         b"function(text, name) return string.dump(assert(loadstring(text, '=' .. name))) end"
     )
-    folder = files("respkv.scripts") / "lua"
+    folder = Path(respkv.__file__).with_name("scripts") / "lua"
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )

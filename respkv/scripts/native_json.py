@@ -31,7 +31,7 @@ class NativeDecoder:
             return None
         try:
             if self._decode is None:
-                from msgspec.json import Decoder  # only users of cjson pay for the import
+                from msgspec.json import Decoder  # a server has loaded it at its start
 
                 self._decode = Decoder().decode
             self._has_zero = False

@@ -12,6 +12,8 @@ import threading
 from collections.abc import Sequence
 from pathlib import Path
 
+from respkv.node.host import preloading
+
 # These import `respkv.cli.server` before they do anything else.
 PROGRAMS = (
     "respkv",
@@ -81,7 +83,7 @@ class ForkServers:
         prctl = ctypes.CDLL(None).prctl
         is_http = list(arguments[:2]) == ["respkv", "http"]
         number = FORK_SERVERS if is_http else number % FORK_SERVERS
-        modules = HTTP_MODULES if is_http else ["respkv.cli.server"]
+        modules = HTTP_MODULES if is_http else ["respkv.cli.server", *preloading.MODULES]
         log.touch()
         with self._lock:
             server = self._running.pop(number, None) or subprocess.Popen(

@@ -41,8 +41,9 @@ _NOT_STRUCTURE: Final = bytes(range(256)).translate(None, b'[{]}"')
 _codec: Final[list[Any]] = []  # decode and encode
 
 
-def _load_codec() -> None:
-    from msgspec.json import Decoder, Encoder  # only users of JSON pay for the import
+def load_codec() -> None:
+    """Import and check msgspec. A server does so at its start, and a tool on first use."""
+    from msgspec.json import Decoder, Encoder
 
     if 0 < sys.get_int_max_str_digits() < _DIGITS_MAX:  # the environment can lower it
         sys.set_int_max_str_digits(_DIGITS_MAX)
@@ -55,7 +56,7 @@ def _load_codec() -> None:
 def parse_json(text: bytes) -> Any:
     """Return the tree of a text whose depth is known to be within the limit."""
     if not _codec:
-        _load_codec()
+        load_codec()
     try:
         return _codec[0](text)
     except ValueError:
@@ -65,7 +66,7 @@ def parse_json(text: bytes) -> Any:
 def print_json(tree: Any) -> bytes:
     """Return the canonical text of a tree."""
     if not _codec:
-        _load_codec()
+        load_codec()
     text: bytes = _codec[1](tree)
     return text
 

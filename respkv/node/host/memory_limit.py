@@ -14,7 +14,7 @@ from respkv.replica.replica import Replica
 logger = logging.getLogger("respkv")
 
 MIB: Final = 1 << 20
-SERVER_BYTES: Final = 52 * MIB  # of an empty server, with its fsync process and a probe
+SERVER_BYTES: Final = 58 * MIB  # of an empty server, with its fsync process and a probe
 HTTP_BYTES: Final = 50 * MIB
 USABLE_BYTES_MIN: Final = 12 * MIB
 SPARE_SHARE: Final = 8  # of the limit: for buffers, checkpoints and fragmentation

@@ -13,7 +13,7 @@ from respkv.scripts import shebang
 from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.legacy.calls import Calls, Outgrown
 from respkv.scripts.legacy.conversions import Words
-from respkv.scripts.legacy.lua_state import LuaState
+from respkv.scripts.legacy.lua_state import LuaState, require_memory
 from respkv.wire.reply import Reply
 
 COMMON_MEMORY_MAX: Final = 64 << 20  # bytes
@@ -101,6 +101,7 @@ class Engine:
         try:
             return fresh.run(fresh.compile(script.text), keys, arguments, calls)
         except Outgrown:
+            require_memory(MEMORY_MAX)
             text = (
                 b"ERR Script stopped: it needs more than %d bytes; what it wrote stays" % MEMORY_MAX
             )

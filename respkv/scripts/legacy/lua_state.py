@@ -6,6 +6,7 @@ Python provides a few host functions, which the sandbox hides behind Lua closure
 
 import logging
 from functools import cache
+from pathlib import Path
 from typing import Any, Final
 
 from respkv.errors import CommandError
@@ -34,7 +35,7 @@ class LuaState:
     """One Lua state with its sandbox, and the script that is running in it."""
 
     def __init__(self, memory_max: int) -> None:
-        from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
+        from lupa.lua51 import LuaRuntime
 
         system.use_ascii_letters()
         self._runtime: Any = LuaRuntime(
@@ -45,6 +46,7 @@ class LuaState:
             attribute_filter=_no_attribute,
             max_memory=memory_max,
         )
+        self._memory_max = memory_max
         self._lua = Lua(self._runtime.table_from)
         self._functions: dict[bytes, Any] = {}  # compiled scripts, by source
         self._calls: Calls | None = None  # of the running script
@@ -52,7 +54,7 @@ class LuaState:
         self._chance = ScriptChance()
         self._json_settings = Settings()
         load = self._runtime.eval(b"loadstring")
-        sandbox, *others = map(load, _own_chunks())
+        sandbox, *others = map(load, sandbox_chunks())
         self._compile, self._run = sandbox(self._host(), STEPS_MAX, *others)
 
     def _host(self) -> Any:
@@ -92,6 +94,8 @@ class LuaState:
             if isinstance(function, tuple):
                 function, problem = function
             if function is None:
+                if problem == b"not enough memory":
+                    require_memory(self._memory_max)
                 raise _not_compiled(problem)
             if len(self._functions) >= COMPILED_MAX:
                 self._functions.clear()
@@ -170,14 +174,21 @@ class LuaState:
             self._calls.failure = Outgrown()
 
 
+def require_memory(size_bytes: int) -> None:
+    """Raise MemoryError unless the machine can allocate this much. No page is touched.
+
+    Lua reports its own limit and a failed allocation alike. Only the limit is the same on every
+    replica, so a script's result may blame it only if the machine has room for all that it allows.
+    """
+    bytes(size_bytes)
+
+
 @cache
-def _own_chunks() -> tuple[bytes, ...]:
+def sandbox_chunks() -> tuple[bytes, ...]:
     """Return the sandbox's Lua files, compiled once: that is the slowest part of a new state.
 
     `test_legacy_files.py` pins all four.
     """
-    from importlib.resources import files
-
     from lupa.lua51 import LuaRuntime
 
     compiled = LuaRuntime(encoding=None, register_builtins=False).eval(
@@ -185,7 +196,7 @@ def _own_chunks() -> tuple[bytes, ...]:
     )
     return tuple(
         compiled(
-            files("respkv.scripts").joinpath(path).read_bytes(),
+            Path(__file__).parent.parent.joinpath(path).read_bytes(),
             path.rpartition("/")[2][:-4].encode(),
         )
         for path in (

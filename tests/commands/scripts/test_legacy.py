@@ -6,6 +6,8 @@ limit.
 """
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -73,3 +75,55 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
     command = lookup(b"EVAL")
     assert command is not None
     assert command.handler(keyspace, [b"EVAL", script.encode(), b"0"]) == refusal
+
+
+REPLAY_WITH_LITTLE_MEMORY = """
+import resource
+import sys
+
+from respkv.entry import Entry
+from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.apply.replay import apply_entry
+from respkv.scripts.legacy.engine import engine
+from respkv.wire.run import encode_command
+
+payload = encode_command([b"RESPKV.EVAL", b"0", sys.stdin.buffer.read(), b"0"])
+keyspace = Keyspace()
+engine()
+if spare_bytes := int(sys.argv[1]) << 20:
+    with open("/proc/self/statm") as sizes:
+        used_bytes = int(sizes.read().split()[0]) * resource.getpagesize()
+    resource.setrlimit(resource.RLIMIT_AS, (used_bytes + spare_bytes, resource.RLIM_INFINITY))
+try:
+    apply_entry(keyspace, Entry(1, 1, 0, payload))
+except MemoryError:
+    print("stops")
+else:
+    print("written" if keyspace.lookup(b"key") else "not written")
+"""
+WRITE = "redis.call('SET', 'key', 'value')"
+
+
+def _filling(mebibytes: int) -> str:
+    fill = f"for n = 1, {mebibytes} do all[n] = n .. part end"
+    return f"local all, part = {{}}, string.rep('x', 2 ^ 20) {fill} {WRITE}"
+
+
+LONG_SOURCE = f"local all = {{{'{},' * 1_000_000}}} {WRITE}"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("script", "spare_mebibytes", "outcome"),
+    [
+        pytest.param(_filling(100), 0, "written", id="within the limit"),
+        pytest.param(_filling(300), 0, "not written", id="beyond the limit"),
+        pytest.param(_filling(100), 40, "stops", id="the machine cannot run it"),
+        pytest.param(LONG_SOURCE, 12, "stops", id="the machine cannot compile it"),
+    ],
+)
+def test_only_the_engines_own_memory_limit_fails_a_script(
+    script: str, spare_mebibytes: int, outcome: str
+) -> None:
+    command = [sys.executable, "-c", REPLAY_WITH_LITTLE_MEMORY, str(spare_mebibytes)]
+    assert subprocess.check_output(command, input=script, text=True).strip() == outcome

@@ -1,4 +1,4 @@
-"""The legacy script engine is frozen, and is imported only when an old log needs it.
+"""The legacy script engine is frozen, and a tool imports it only when an old log needs it.
 
 Replaying a log of release 0.1.0 must reproduce its original state. Lua error messages include line
 numbers and function names, and a script can catch and store them, so even a moved line in one of

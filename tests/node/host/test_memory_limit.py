@@ -65,7 +65,7 @@ def test_data_beyond_the_limit_runs_and_restarts_within_it(tmp_path):
 
 def test_a_full_index_refuses_new_keys_and_deletes_end_that(tmp_path):
     cause = "the index has filled the memory limit"
-    with Limited(tmp_path / "data", 80, "--cache-memory", "10mb") as server:
+    with Limited(tmp_path / "data", 87, "--cache-memory", "10mb") as server:
         client, count = server.client, 0
         with suppress(redis.OutOfMemoryError):
             for count in range(0, 1_000_000, 100):
