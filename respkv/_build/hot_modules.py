@@ -43,7 +43,7 @@ MODULES = {
         *("indexed_set", "list", "list_block", "memory_estimate", "set"),
         *("stream", "stream_node", "values", "zset", "zset_index"),
     ),
-    "log/": ("entry_index", "file_io", "partition", "records", "segment", "wal"),
+    "log/": ("durable_end", "entry_index", "file_io", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),
     "network/peer/": ("fault_hook", "link", "protocol", "publish_queue", "send_queue", "transport"),
     "network/tls/": ("transport",),

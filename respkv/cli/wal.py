@@ -153,9 +153,9 @@ def _repair(fs: FileSystem, path: str, accept_loss: bool, has_peers: bool) -> in
     if has_peers and is_marked_rolled_back(fs, path):
         print(_ROLLED_BACK)
         return None
-    topology = stored_membership(fs, path)[1]
+    node_id, topology = stored_membership(fs, path)
     children = range(topology.initial_partitions, PARTITIONS_MAX) if topology else range(0)
-    plan = plan_salvage(fs, path, children)
+    plan = plan_salvage(fs, path, children, is_standalone=not node_id)
     for name in needed_states(fs, path, plan):
         state = SavedState(path, name)
         state.verify()

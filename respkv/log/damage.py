@@ -1,5 +1,8 @@
 """Errors that make recovery refuse a log; each message names the file and the next step."""
 
+import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from respkv.errors import LOST_QUORUM_ADVICE
@@ -34,6 +37,29 @@ class MemberDamaged(LogDamaged):
             f"this against a live node: respkv cluster replace {node_id}. If they can never have "
             f"one again, {LOST_QUORUM_ADVICE}",
         )
+
+
+class LogUnreadable(OSError):
+    """The disk has failed to read a file. That may pass, and says nothing about the contents."""
+
+    def __init__(self, file: str, error: OSError) -> None:
+        super().__init__(
+            error.errno,
+            f"{file} cannot be read: {error.strerror}. Nothing was discarded. Check the disk, and "
+            "try again. If the error persists, copy the directory with a tool that writes zeros "
+            "for unreadable blocks, such as ddrescue, and run 'respkv wal salvage' on the copy",
+        )
+
+
+@contextmanager
+def reading(file: str) -> Iterator[None]:
+    """Turn an I/O error, which names no file, into `LogUnreadable`."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        raise LogUnreadable(file, error) from None
 
 
 class ForeignDirectory(Exception):

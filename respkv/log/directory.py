@@ -1,12 +1,13 @@
 """The data directory's identity file, and cleanup of unfinished files."""
 
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 from zlib import crc32
 
-from respkv.log.damage import LogDamaged, UnknownFormat
+from respkv.log.damage import LogDamaged, UnknownFormat, reading
+from respkv.log.durable_end import read_durable_end
 from respkv.log.files import FileSystem, join, replace_file
-from respkv.log.segment import segment_names
+from respkv.log.segment import segment_name, segment_names
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName, original_names
 
 STATE_PREFIXES: Final = (SNAPSHOT_PREFIX, CHECKPOINT_PREFIX)
@@ -32,9 +33,8 @@ def _read_version(fs: FileSystem, directory: str) -> bytes:
     if _IDENTITY not in fs.names(directory):
         return b""
     path = join(directory, _IDENTITY)
-    file = fs.open(path)
-    found = file.read_at(0, _BYTES_MAX)
-    file.close()
+    with reading(path), closing(fs.open(path)) as file:
+        found = file.read_at(0, _BYTES_MAX)
     version, _, _ = found.removeprefix(_FORMAT).partition(b" ")
     if found != _identity(version):
         raise LogDamaged(path, 0, f"invalid contents {found[:64]!r}")
@@ -68,24 +68,27 @@ def _version_of(fs: FileSystem, directory: str) -> bytes:
 
 def has_had_log(fs: FileSystem, directory: str) -> bool:
     """Return whether a server has ever created its log in this directory."""
-    return bool(segment_names(fs, directory)) or any(
-        name == _IDENTITY or name.startswith(STATE_PREFIXES) for name in fs.names(directory)
-    )
+    if any(name == _IDENTITY or name.startswith(STATE_PREFIXES) for name in fs.names(directory)):
+        return True
+    return bool(segment_names(fs, directory) or read_durable_end(fs, directory)[0])
 
 
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
     """Refuse a directory whose log has been lost (rule 5 in DESIGN.md).
 
     Raises:
-        LogDamaged: the directory has an identity file or snapshots, which imply a log.
+        LogDamaged: the directory has an identity file, snapshots or a recorded end of its log.
     """
     names = fs.names(directory)
     has_snapshots = any(
         name.startswith(STATE_PREFIXES) and not name.endswith(_UNFINISHED_SUFFIX) for name in names
     )
-    if identity or has_snapshots:
+    newest = read_durable_end(fs, directory)[1]
+    if identity or has_snapshots or newest:
         names = segment_names(fs, directory)
         problem = f"{', '.join(names)} cannot be read" if names else "its segments are gone"
+        if newest and not names:
+            problem += f", up to {segment_name(newest)}"
         why = f"this directory had a log, but {problem}"
         if has_snapshots and not names:
             advice = (

@@ -59,7 +59,7 @@ class FileSystem(Protocol):
     """A machine's file system; directory entries are durable only after `sync_directory`."""
 
     def make_directory(self, directory: str) -> None:
-        """Create the directory and its parents where missing."""
+        """Create the directory and its parents where missing, and make their names durable."""
         ...
 
     def lock(self, directory: str) -> None:

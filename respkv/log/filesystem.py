@@ -1,6 +1,7 @@
 """The `FileSystem` and `File` implementations that use the operating system."""
 
 import contextlib
+import errno
 import mmap
 import os
 import time
@@ -15,6 +16,8 @@ from respkv.system import system
 # a killed one must finish its disk write, and get the CPU time to free its memory.
 KILLED_SECONDS: Final = 1.0
 LEFT_BEHIND_SECONDS: Final = 60.0
+# A parent that this user may not open, or a file system that cannot sync a directory
+_NO_DIRECTORY_SYNC: Final = (errno.EACCES, errno.EPERM, errno.EINVAL, errno.EROFS)
 
 
 class RealFileSystem:
@@ -25,8 +28,25 @@ class RealFileSystem:
         self._locks: dict[str, int] = {}
 
     def make_directory(self, directory: str) -> None:
-        """Create the directory and its parents where missing."""
+        """Create the directory and its parents where missing, and make their names durable."""
         os.makedirs(directory, mode=0o700, exist_ok=True)
+        self.sync_parents(directory)
+
+    def sync_parents(self, directory: str) -> None:
+        """Make the names of a directory and its parents durable, up to their mount point.
+
+        Nothing shows which of them an earlier process created before it was killed. So this syncs
+        every parent in which this user can create a directory.
+        """
+        path = os.path.realpath(directory)
+        while not os.path.ismount(path) and (parent := os.path.dirname(path)) != path:
+            try:
+                if os.access(parent, os.W_OK):
+                    self.sync_directory(parent)
+            except OSError as error:
+                if error.errno not in _NO_DIRECTORY_SYNC:
+                    raise
+            path = parent
 
     def lock(self, directory: str) -> None:
         """Lock the directory until `unlock` or process exit."""

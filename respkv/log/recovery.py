@@ -4,10 +4,18 @@ The numbered rules are those of `DESIGN.md` in this folder.
 """
 
 from respkv.log.damage import LogDamaged
+from respkv.log.durable_end import read_durable_end
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import RecoveredPartition, replay
 from respkv.log.records import Batch, Dropped, LoggedEntry, SnapshotMark
-from respkv.log.segment import Segment, SegmentFile, scan_segment, segment_names, segment_number
+from respkv.log.segment import (
+    Segment,
+    SegmentFile,
+    scan_segment,
+    segment_name,
+    segment_names,
+    segment_number,
+)
 from respkv.steps import Steps, finish
 
 
@@ -32,11 +40,14 @@ class Recovery:
         """Read and replay the segments, one per step.
 
         Raises:
-            LogDamaged: durable data is missing or corrupt (rule 4).
+            LogDamaged: durable data is missing or corrupt (rules 4 and 11).
+            LogUnreadable: the disk has failed to read a file.
         """
+        end_lsn, end_segment = read_durable_end(self._fs, self._directory)
         for name in self._newest_run(segment_names(self._fs, self._directory)):
             yield self._replay_segment(name)
         self._verify()
+        self._verify_end(end_lsn, end_segment)
 
     def _newest_run(self, names: list[str]) -> list[str]:
         """Return the newest run of consecutively numbered segments; older ones are unused.
@@ -73,10 +84,13 @@ class Recovery:
             self.durable_lsn = max(self.durable_lsn, batch.durable_lsn)
         if is_used:
             self.segments.append(segment)
+        elif has_batches and segment.first_lsn <= self.last_lsn + 1:
+            # No crash leaves this. With a higher LSN, `_verify` names the batch that is missing.
+            raise LogDamaged(path, 0, "the segment does not continue the log before it")
         else:
             self.unused.append(name)
         if self._cut is None and (segment.later or not has_batches):
-            self._cut = (path, segment.end)
+            self._cut = (path, segment.end if segment.salt else 0)
             self.torn = segment if has_batches else None
         segment.later = []
         return segment.size
@@ -128,6 +142,19 @@ class Recovery:
                     0,
                     f"partition {number} has no entries before {partition.base_index + 1}",
                 )
+
+    def _verify_end(self, lsn: int, segment: int) -> None:
+        """Check that the log reaches its recorded end; without any file, see `refuse_missing_log`."""
+        if lsn <= self.last_lsn or not (self.segments or self._cut):
+            return
+        why = f"the log ends with batch {self.last_lsn}, but batches up to {lsn} were durable"
+        if self._cut is not None:
+            raise LogDamaged(self._cut[0], self._cut[1], why)
+        last = self.segments[-1]
+        if segment > last.number:
+            path = join(self._directory, segment_name(segment))
+            raise LogDamaged(path, 0, f"the file is missing: {why}")
+        raise LogDamaged(join(self._directory, last.name), last.end, why)
 
 
 def recover(fs: FileSystem, directory: str) -> Recovery:

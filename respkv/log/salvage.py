@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import Final
 
 from respkv.entry import NOOP, Entry
 from respkv.log.damage import LogDamaged
@@ -12,6 +13,7 @@ from respkv.log.directory import (
     state_file,
     write_identity,
 )
+from respkv.log.durable_end import read_durable_end, remove_durable_end
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition, replay
 from respkv.log.records import (
@@ -43,6 +45,8 @@ from respkv.log.segment import (
     segment_number,
 )
 from respkv.log.snapshot import INHERITED_INDEX, SnapshotName, checkpoints, snapshot_name, snapshots
+
+_NEW_LOG_BYTES: Final = 1 << 20
 
 
 def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]:
@@ -99,6 +103,7 @@ class SalvagePlan:
         self.partitions: dict[int, RecoveredPartition] = {}
         self.marks: list[SnapshotMark] = []  # snapshots that replace a lost beginning of the log
         self.next_lsn = 0
+        self.next_number = 0  # of the segment that records `marks`, or that begins a new log
         self.intact: Recovery | None = None  # the recovered state, if the log is intact
 
     def needs_file(self, partition: int, index: int) -> bool:
@@ -106,11 +111,17 @@ class SalvagePlan:
         return index > (INHERITED_INDEX if partition in self.children else 0)
 
 
-def plan_salvage(fs: FileSystem, directory: str, children: range = range(0)) -> SalvagePlan:
-    """Plan a salvage: find the longest undamaged prefix of the log.
+def plan_salvage(
+    fs: FileSystem, directory: str, children: range = range(0), is_standalone: bool = False
+) -> SalvagePlan:
+    """Plan a salvage: find the unbroken part of the log that leads to the newest state.
+
+    If there is none, a standalone server gets a new log after its newest saved state. Other nodes
+    would lack their configuration.
 
     Raises:
-        LogDamaged: there is no such prefix, because the start of the log is lost.
+        LogDamaged: the start of the log is lost, and nothing replaces it.
+        LogUnreadable: the disk has failed to read a file.
         UnknownFormat: a newer version wrote the log.
     """
     plan = SalvagePlan(children)
@@ -126,20 +137,23 @@ def plan_salvage(fs: FileSystem, directory: str, children: range = range(0)) -> 
         plan.intact, plan.partitions = recovery, recovery.partitions
         plan.lines.append("the log is intact: nothing to repair")
         return plan
-    runs = _runs(segment_names(fs, directory))
-    # Recovery would use the newest run of segments. If that run lacks the start of the log, an
-    # older run may still have it.
-    if not any(_plan_prefix(fs, directory, run, plan) for run in reversed(runs)):
+    names = segment_names(fs, directory)
+    left = names
+    while left:
+        left = left[_plan_prefix(fs, directory, left, plan) :]
+    if not (plan.retained or (is_standalone and _plan_new_log(fs, directory, names, plan))):
         raise LogDamaged(directory, 0, "the start of the log is lost")
-    names = {segment.name for segment in plan.retained}
-    plan.removed = [name for run in runs for name in run if name not in names]
+    retained = [segment.name for segment in plan.retained]
+    plan.removed = [name for name in names if name not in retained]
     for name in plan.removed:
-        if name > plan.retained[-1].name:
+        if not retained or name > retained[-1]:
             segment = read_damaged_segment(fs, directory, name)
             plan.dropped += [*segment.batches, *segment.later]
-    plan.lines.append(
-        f"kept: everything before byte {plan.retained[-1].end} of {plan.retained[-1].name}"
-    )
+    if retained:
+        plan.lines.append(f"kept: everything before byte {plan.retained[-1].end} of {retained[-1]}")
+    else:
+        plan.next_lsn = max([plan.next_lsn, *[batch.lsn + 1 for batch in plan.dropped]])
+        plan.lines.append("kept: nothing of the log, whose start is lost")
     plan.lines += [f"kept: partition {mark.partition} snapshot {mark.index}" for mark in plan.marks]
     for batch in plan.dropped:
         plan.lines.append(f"dropped: batch {batch.lsn}")
@@ -176,27 +190,19 @@ def needed_states(fs: FileSystem, directory: str, plan: SalvagePlan) -> list[str
     ]
 
 
-def _runs(names: list[str]) -> list[list[str]]:
-    """Split segment names into runs of consecutive numbers."""
-    runs: list[list[str]] = []
-    for name in names:
-        if runs and segment_number(runs[-1][-1]) == segment_number(name) - 1:
-            runs[-1].append(name)
-        else:
-            runs.append([name])
-    return runs
+def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -> int:
+    """Replay the first segments, up to a break; return how many of them need no further look.
 
-
-def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -> bool:
-    """Plan to retain the segments that can be replayed, the last one up to its `end`.
-
-    Return False if there are none, or if they depend on earlier entries that are lost.
+    Plan to retain them, the last one up to its `end`, unless they depend on earlier entries that
+    are lost, or the plan has newer batches. So damage that a snapshot covers costs nothing.
     """
     partitions: dict[int, RecoveredPartition] = {}
     retained: list[Segment] = []
     dropped: list[Batch] = []
     next_lsn = 0
     for name in names:
+        if retained and segment_number(name) != retained[-1].number + 1:
+            break
         segment = read_damaged_segment(fs, directory, name)
         if not segment.batches or (next_lsn and segment.first_lsn != next_lsn):
             break
@@ -218,8 +224,8 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
         if segment.later:
             break
     marks = [_mark(fs, directory, number, found, plan) for number, found in partitions.items()]
-    if not retained or None in marks:
-        return False
+    if None in marks or next_lsn <= plan.next_lsn:
+        return len(retained) or 1
     plan.retained, plan.dropped, plan.partitions, plan.next_lsn = (
         retained,
         dropped,
@@ -227,6 +233,27 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
         next_lsn,
     )
     plan.marks = [mark for mark in marks if mark is not None and mark.index]
+    plan.next_number = retained[-1].number + 1
+    return len(retained)
+
+
+def _plan_new_log(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -> bool:
+    """Plan a log that begins after the newest saved state, or with no data if there is none.
+
+    Return False for saved states without any trace of a log: they may be another kind of node's.
+    """
+    end_lsn, end_segment = read_durable_end(fs, directory)
+    newest = max([end_segment, *map(segment_number, names)])
+    if not newest:
+        return False
+    # After the gap in the numbers, recovery ignores the old segments even if a crash leaves them.
+    plan.next_number, plan.next_lsn = newest + 2, end_lsn + 1
+    states = [*snapshots(fs, directory, 0), *checkpoints(fs, directory, 0)]
+    if states:
+        state = max(states, key=lambda name: name.index)
+        partition = plan.partitions[0] = RecoveredPartition(0)
+        partition.term = state.term
+        plan.marks = [SnapshotMark(0, state.index, state.term, restarts=True)]
     return True
 
 
@@ -251,7 +278,10 @@ def _mark(
 
 
 def salvage(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
-    """Carry out a plan; acknowledged writes may be lost."""
+    """Carry out a plan; acknowledged writes may be lost.
+
+    The recorded end is removed last. Until then, a server refuses a log that is still too short.
+    """
     if not plan.needed:
         return
     for segment in plan.retained:
@@ -263,10 +293,15 @@ def salvage(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
             file.write_at(zeros_from, bytes(segment.size - zeros_from))
         file.datasync()
         file.close()
+    if not plan.retained:
+        _add_segment(fs, directory, plan)
+        fs.sync_directory(directory)
     for name in plan.removed:
         fs.remove(join(directory, name))
-    if plan.marks:
+    if plan.retained and plan.marks:
         _add_segment(fs, directory, plan)
+    fs.sync_directory(directory)
+    remove_durable_end(fs, directory)
     write_identity(fs, directory)  # syncs the directory
 
 
@@ -280,11 +315,11 @@ def _add_segment(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
     for mark in plan.marks:
         kind = RESTART if mark.restarts else SNAPSHOT
         records.append(SNAPSHOT_BODY.pack(kind, mark.partition, mark.index, mark.term))
-    last = plan.retained[-1]
+    size = plan.retained[-1].size if plan.retained else _NEW_LOG_BYTES
     salt = fs.random_salt()
     batch = pack_batch(FIRST_BATCH_AT, salt, plan.next_lsn, 0, records, len(records))
-    size = max(last.size, FIRST_BATCH_AT + len(batch))
-    header = SegmentHeader(last.number + 1, salt, size, plan.next_lsn)
+    size = max(size, FIRST_BATCH_AT + len(batch))
+    header = SegmentHeader(plan.next_number, salt, size, plan.next_lsn)
     path = join(directory, segment_name(header.number))
     file = fs.open(path + ".new", create=True)
     file.write_at(0, bytes(size))

@@ -2,13 +2,15 @@
 
 import struct
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Final
 
-from respkv.log.damage import LogDamaged
+from respkv.log.damage import LogDamaged, reading
 from respkv.log.files import FileSystem, join
 from respkv.log.records import (
     BATCH_ALIGNMENT,
     BATCH_HEADER,
+    BATCH_MAGIC,
     FIRST_BATCH_AT,
     SALT_AT,
     SEGMENT_HEADER,
@@ -21,6 +23,8 @@ from respkv.log.records import (
 _PREFIX: Final = "wal-"
 _DIGITS: Final = 16
 _SALT: Final = struct.Struct("<Q")
+_MAGIC: Final = struct.pack("<I", BATCH_MAGIC)
+_SEARCH_PASSES_MAX: Final = 8  # over a file's bytes, for checksums of batches that prove invalid
 _READ_AHEAD_BYTES: Final = 32 << 10  # one system call serves many small batches
 
 
@@ -65,7 +69,7 @@ class Segment:
         self.batches: list[Batch] = []
         self.end = FIRST_BATCH_AT  # where the valid batches end
         self.later: list[Batch] = []  # valid batches after a broken or missing one
-        self.stray_lsn = 0  # LSN of a first batch whose segment header is missing
+        self.stray_lsn = 0  # without a header: the highest LSN of any valid batch in the file
         self.pins: dict[int, Pin] = {}  # by partition
 
     def note_entries(self, partition: int, last_index: int) -> None:
@@ -97,7 +101,7 @@ def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, It
     The segment's `end` and `later` are complete once the iterator is exhausted.
     """
     path = join(directory, name)
-    data = fs.read_disk(path)
+    data = _read_disk(fs, path)
     segment = Segment(name, len(data))
     if len(data) <= FIRST_BATCH_AT + BATCH_HEADER.size:
         # Segments are renamed into place at full size
@@ -106,12 +110,9 @@ def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, It
     if header is None and any(data[: SEGMENT_HEADER.size]):
         raise LogDamaged(path, 0, "the segment header is corrupt")
     if header is None or header.number != segment.number:
-        # A spare that was renamed to a segment but has no new header. The header is synced before
-        # the first batch, so any batch here should be from the file's previous use, with a lower
-        # LSN.
-        salt = _SALT.unpack_from(data, FIRST_BATCH_AT + SALT_AT)[0]
-        stray = unpack_batch(data, FIRST_BATCH_AT, salt)
-        segment.stray_lsn = stray.lsn if stray is not None else 0
+        # Perhaps a spare that was renamed to a segment but has no new header. The header is synced
+        # before the first batch, so all batches in a spare are from earlier uses, with lower LSNs.
+        segment.stray_lsn = _newest_batch(data, path)[0]
         return segment, iter([])
     if header.size != len(data):
         raise LogDamaged(path, len(data), f"expected a file size of {header.size} bytes")
@@ -121,23 +122,57 @@ def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, It
 def read_damaged_segment(fs: FileSystem, directory: str, name: str) -> Segment:
     """Read as much of a segment as possible, even with a corrupt header or the wrong length.
 
-    `salt` is 0 if nothing is readable. A lost header is rebuilt from the first batch, which carries
-    the salt under its checksum.
+    `salt` is 0 if nothing is readable. A lost header is rebuilt from the batches, which carry the
+    salt under their checksums. If the first one is lost too, all others are `later`.
     """
-    data = fs.read_disk(join(directory, name))
+    path = join(directory, name)
+    data = _read_disk(fs, path)
     segment = Segment(name, len(data))
     header = unpack_segment_header(data)
     if header is None or header.number != segment.number:
-        header = None
-        if len(data) > FIRST_BATCH_AT + BATCH_HEADER.size:
-            salt = _SALT.unpack_from(data, FIRST_BATCH_AT + SALT_AT)[0]
-            batch = unpack_batch(data, FIRST_BATCH_AT, salt)
-            if batch is not None:
-                header = SegmentHeader(segment.number, salt, len(data), batch.lsn)
-    if header is not None:
-        segment.size = header.size
-        segment.batches = list(_find_batches(segment, data, header))
+        salt = 0
+        with suppress(LogDamaged):
+            salt = _newest_batch(data, path)[1]
+        if not salt or (header is not None and salt == header.salt):
+            return segment  # at most the batches of the file's previous use
+        first = unpack_batch(data, FIRST_BATCH_AT, salt)
+        header = SegmentHeader(segment.number, salt, len(data), 0 if first is None else first.lsn)
+    segment.size = header.size
+    segment.batches = list(_find_batches(segment, data, header))
     return segment
+
+
+def _read_disk(fs: FileSystem, path: str) -> bytes:
+    with reading(path):
+        return fs.read_disk(path)
+
+
+def _newest_batch(data: bytes, path: str) -> tuple[int, int]:
+    """Return the highest LSN of a valid batch with any salt, and that salt; zeros if there is none.
+
+    A user's value may look like a batch. So the search skips the contents of valid batches, and
+    bounds its work on invalid ones.
+
+    Raises:
+        LogDamaged: the search has reached that bound.
+    """
+    newest = (0, 0)
+    bytes_left = _SEARCH_PASSES_MAX * len(data)
+    at = data.find(_MAGIC, FIRST_BATCH_AT)
+    while 0 <= at <= len(data) - BATCH_HEADER.size:
+        after = at + 1
+        if at % BATCH_ALIGNMENT == 0:
+            _, _, salt, lsn, durable_lsn, size, count = BATCH_HEADER.unpack_from(data, at)
+            if durable_lsn < lsn and count <= size <= len(data) - at:
+                batch = unpack_batch(data, at, salt)
+                if batch is not None:
+                    newest, after = max(newest, (lsn, salt)), batch.end
+                elif size > bytes_left:
+                    raise LogDamaged(path, 0, "the segment header is missing")
+                else:
+                    bytes_left -= size
+        at = data.find(_MAGIC, after)
+    return newest
 
 
 def _find_batches(segment: Segment, data: bytes, header: SegmentHeader) -> Iterator[Batch]:
@@ -183,6 +218,7 @@ class BatchReader:
     """A buffered segment reader; batches written after it was opened may not be visible."""
 
     def __init__(self, segment: SegmentFile) -> None:
+        self._path = segment.path
         self._salt = segment.salt
         self._file = segment.fs.open(segment.path)
         self._size = self._file.size()
@@ -210,6 +246,7 @@ class BatchReader:
         if offset + size > self._size:
             return False
         if offset < self._window_at or offset + size > self._window_at + len(self._window):
-            self._window = self._file.read_at(offset, max(size, _READ_AHEAD_BYTES))
+            with reading(self._path):
+                self._window = self._file.read_at(offset, max(size, _READ_AHEAD_BYTES))
             self._window_at = offset
         return len(self._window) >= size

@@ -17,6 +17,7 @@ from respkv.log.directory import (
     remove_unfinished,
     write_identity,
 )
+from respkv.log.durable_end import DurableEnd
 from respkv.log.entry_index import READ_BYTES_MAX
 from respkv.log.files import File, FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition
@@ -68,6 +69,7 @@ class Wal:
         self.recovered: dict[int, RecoveredPartition] = {}
         self.next_lsn = 1
         self.durable_lsn = 0
+        self.durable_end = DurableEnd(fs, directory)
         # Called when the disk is found to be full. A server's `LogWriter` cannot be made without it.
         self.when_full: Callable[[], None] = lambda: None
         self.sync_file: File
@@ -102,6 +104,7 @@ class Wal:
         Raises:
             DirectoryLocked: another server uses the directory.
             LogDamaged: durable data is missing or corrupt.
+            LogUnreadable: the disk has failed to read a file.
             UnknownFormat: a newer version wrote the log.
         """
         return finish(Wal.opening(fs, directory, segment_bytes))
@@ -155,11 +158,18 @@ class Wal:
             self.sync()
         if not identity:
             write_identity(fs, directory)
+        self.durable_end.advance(self.durable_lsn, self._segments[-1].number)
+        try:
+            self.durable_end.open()
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
 
     def close(self) -> None:
-        """Sync and close the log, and unlock the directory."""
+        """Sync and close the log, record its end, and unlock the directory."""
         try:
             self.sync()
+            self.durable_end.close()
         finally:
             self.sync_file.close()
             self._fs.unlock(self._directory)
@@ -296,7 +306,9 @@ class Wal:
 
     def synced(self, lsn: int) -> None:
         """Record that everything up to `lsn` is durable; later batch headers carry this LSN."""
-        self.durable_lsn = max(self.durable_lsn, lsn)
+        if lsn > self.durable_lsn:
+            self.durable_lsn = lsn
+            self.durable_end.advance(lsn, self._segments[-1].number)
 
     def sync(self) -> None:
         """Make everything written so far durable before returning.

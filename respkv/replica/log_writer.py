@@ -17,6 +17,7 @@ from respkv.replica.runtime import Runtime
 
 PACE_US: Final = 500  # the least time between two batches that are proposed during one sync
 STALL_US: Final = 4_000  # on a quick disk, the first of them waits this much longer
+END_INTERVAL_US: Final = 1_000_000  # the least time between two stores of an idle log's end
 ADDED_BYTES_MAX: Final = 8 << 20  # with so much waiting for the disk, proposals wait for it too
 
 
@@ -86,6 +87,10 @@ class LogWriter:
         self._when_written: list[Callable[[], None]] = []
         self._when_rolled: list[Callable[[], None]] = []
         self._when_released: list[Callable[[], None]] = []  # see `_await_release`
+        self._is_storing_end = False
+        self._stored_lsn = wal.durable_end.lsn
+        self._stored_segment = wal.durable_end.segment
+        self._store_due_us = 0
 
     @property
     def wal(self) -> Wal:
@@ -117,6 +122,23 @@ class LogWriter:
             self._wal.seal()
         elif self._wal.is_synced and not (self._wal.sealed or self._wal.full):
             self._roll()
+        is_behind = self._wal.durable_end.lsn > self._stored_lsn
+        if is_behind and self._runtime.monotonic_us() >= self._store_due_us:
+            self._store_end()
+
+    def _store_end(self) -> None:
+        """Have a thread write the log's durable end, without a sync. Nothing waits for that."""
+        if not self._is_storing_end:
+            end = self._wal.durable_end
+            self._is_storing_end = True
+            self._stored_lsn, self._stored_segment = end.lsn, end.segment
+            self._store_due_us = self._runtime.monotonic_us() + END_INTERVAL_US
+            self._runtime.run_blocking(partial(end.store, end.lsn, end.segment), self._end_stored)
+
+    def _end_stored(self, failure: OSError | None) -> None:
+        self._is_storing_end = False
+        if failure is not None:
+            self._stored_lsn = 0  # the older record is still true; try again when idle
 
     def recycle(self, then: Callable[[], None]) -> None:
         """Free the covered segments; call `then` once older snapshots may be removed too.
@@ -261,6 +283,8 @@ class LogWriter:
     def synced(self, lsn: int) -> None:
         """Handle a completed sync: everything up to `lsn` is durable on this node."""
         self._wal.synced(lsn)
+        if self._wal.durable_end.segment != self._stored_segment:
+            self._store_end()
         if lsn >= self.syncing_lsn:
             self.syncing_lsn = 0
         written = self._in_flight

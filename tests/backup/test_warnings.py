@@ -20,6 +20,9 @@ def test_an_open_target_and_an_unreadable_last_write_are_reported(target, url, t
     data = bytearray(segment.read_bytes())
     data[data.rindex(b"BTCH") + 4] ^= 1
     segment.write_bytes(data)
+    (
+        server.directory / "log-end"
+    ).unlink()  # as after a power loss, nothing shows that it was synced
     target.clear()
     (warning,) = restore_into(target, "--from-dir", server.directory)["warnings"]
     assert "is unreadable, and was ignored" in warning

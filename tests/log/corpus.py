@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.log.damage import LogDamaged, UnknownFormat
+from respkv.log.durable_end import STORED
 from respkv.log.files import join
 from respkv.log.salvage import plan_salvage, salvage
 from respkv.log.snapshot import snapshot_name
@@ -109,8 +110,9 @@ class SealedLog:
 
     @property
     def names(self) -> list[str]:
-        """The names of all log files; snapshots are tested separately."""
-        return [name for name in self.disk.names(DIRECTORY) if not name.startswith("snapshot-")]
+        """The names of all log files; snapshots and the recorded end are tested separately."""
+        names = self.disk.names(DIRECTORY)
+        return [name for name in names if not name.startswith(("snapshot-", STORED))]
 
     def corruptions(self) -> Iterable[Corruption]:
         """Yield every possible truncation and bit flip."""

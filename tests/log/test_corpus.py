@@ -37,7 +37,7 @@ def test_a_truncated_sealed_log_is_refused_with_the_location() -> None:
 def test_a_log_that_lost_a_file_it_needs_is_refused() -> None:
     """Durability rule 5: the gap shows in the first LSN, the checkpoint or the missing entries.
 
-    Only the loss of the last segment leaves no evidence.
+    The loss of the last segment shows only in the recorded end (see `recovery/`).
     """
     log = SealedLog()
     refused = 0

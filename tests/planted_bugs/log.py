@@ -96,14 +96,24 @@ BUGS = [
         "log/segment.py",
         [
             (
-                "    data = fs.read_disk(path)\n    segment = Segment(name, len(data))\n    if len",
-                "    file = fs.open(path)\n"
-                "    data = file.read_at(0, file.size())\n"
-                "    segment = Segment(name, len(data))\n"
-                "    if len",
+                "        return fs.read_disk(path)\n",
+                "        file = fs.open(path)\n        return file.read_at(0, file.size())\n",
             )
         ],
         profile="disks",
+    ),
+    PlantedBug(
+        "segment with a zeroed first block taken for a spare",
+        "log/segment.py",
+        [("segment.stray_lsn = _newest_batch(data, path)[0]", "segment.stray_lsn = 0")],
+        test="tests/log/recovery/test_lost_blocks.py::"
+        "test_intact_batches_show_that_a_file_without_a_header_is_no_spare",
+    ),
+    PlantedBug(
+        "zeroed last block taken for a torn tail",
+        "log/recovery.py",
+        [("        self._verify_end(end_lsn, end_segment)\n", "")],
+        test="tests/log/recovery/test_lost_blocks.py::test_lost_blocks_are_harmless_or_refused",
     ),
     PlantedBug(
         "stale fsync completion after truncation",

@@ -20,6 +20,7 @@ class DirectoryStore:
         self._fs = OwnerPreservingFileSystem(self.url, LOCK)
         self._lock_path = os.path.join(self.url, LOCK)
         self._lock_fd: int | None = None
+        self._durable_folders: set[str] = set()
 
     def get(self, name: str) -> bytes | None:
         """Return a file's contents, or None."""
@@ -114,7 +115,9 @@ class DirectoryStore:
     def _make_directory(self, path: str) -> None:
         if not os.path.isdir(path):
             self._fs.make_directory(path)
-            self._fs.sync_directory(os.path.dirname(os.path.abspath(path)))
+        elif path not in self._durable_folders:  # its creator may have been killed before the sync
+            self._fs.sync_parents(path)
+        self._durable_folders.add(path)
 
 
 @contextmanager

@@ -79,10 +79,15 @@ class KeptLog:
         return after
 
     def block_after(self, partition: int, index: int) -> bytes | None:
-        """Return an intact block that holds the entry after `index`, or None."""
+        """Return an intact block that holds the entry after `index`, or None.
+
+        Raises:
+            OSError: a file cannot be read. The backup would take None for a permanent gap.
+        """
         for kept in self.sizes:
             if kept.partition == partition and kept.after <= index < kept.last:
-                with suppress(OSError), closing(self._fs.open(self._path(kept.name))) as file:
+                path = self._path(kept.name)
+                with suppress(FileNotFoundError), closing(self._fs.open(path)) as file:
                     block = file.read_at(0, file.size())
                     if is_intact(block):
                         return block

@@ -98,6 +98,7 @@ class BackupService:
 
         Raises:
             LogDamaged: the entries have changed on disk since they were written.
+            OSError: they cannot be read.
         """
         entries = finish(self._collecting(replica, index, replica.applied_index, REPLY_BYTES))
         if len(entries) > 1:

@@ -30,6 +30,11 @@ def test_the_kept_log_is_found_again_and_a_damaged_file_counts_as_missing(tmp_pa
     assert kept.block_after(1, 5) is None
     min(tmp_path.glob("backup-log-2-*")).write_bytes(bytes(100))
     assert kept.block_after(2, 5) is None
+    (unreadable := max(tmp_path.glob("backup-log-2-*"))).unlink()
+    assert kept.block_after(2, 7) is None
+    unreadable.mkdir()
+    with pytest.raises(OSError, match=unreadable.name):
+        kept.block_after(2, 7)
 
 
 @pytest.mark.parametrize("offset_ms", [0, -5_000])
