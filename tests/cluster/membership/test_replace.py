@@ -79,7 +79,8 @@ def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path)
         assert local_cluster.errors_logged() == []
 
 
-def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> None:
+@pytest.mark.parametrize("damage", ["flipped bit", "zeroed segment"])
+def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path, damage: str) -> None:
     with LocalCluster(tmp_path) as local_cluster:
         keys = write_keys(local_cluster, "before")
         damaged, second, third = local_cluster.nodes
@@ -88,7 +89,7 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
         segment = min(damaged.directory.glob("wal-*"))
         data = bytearray(segment.read_bytes())
         data[1000] ^= 4
-        segment.write_bytes(data)
+        segment.write_bytes(data if damage == "flipped bit" else bytes(len(data)))
         damaged.launch()
         damaged.process.wait(30)
         text = damaged.log_text()
