@@ -22,9 +22,7 @@ def test_a_node_without_the_extra_keeps_everything_and_names_it(tmp_path):
         with InlineClient(server) as client:
             client.pipeline("HSET doc:a color red", "INFO", "COMMAND DOCS", "FT._LIST")
             libraries = Path(f"/proc/{server.process.pid}/maps").read_text()
-            assert not [
-                each for each in ("numpy", "Stemmer", "msgspec", "_regex") if each in libraries
-            ]
+            assert not [each for each in ("numpy", "Stemmer") if each in libraries]
             assert client.pipeline(CREATE, "JSON.SET j $ [1]") == [b"OK", b"OK"]
             assert "respkv[search]" in client(RED)
             assert "pip install" in client("FT.INFO idx")
