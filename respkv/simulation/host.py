@@ -38,8 +38,8 @@ class HostLoop:
         self._host = host
 
     def call_soon(self, call: Callable[[], object]) -> None:
-        """Schedule a call after the other events of this instant."""
-        self._host.later(0, call)
+        """Schedule a call after the other events of this instant, or of the CPU's busy time."""
+        self._host.later(max(self._host.busy_until - self._host.world.now, 0), call)
 
     def call_later(self, seconds: float, call: Callable[[], object]) -> Timer:
         """Schedule a call after `seconds` on this machine's drifting clock."""
@@ -62,6 +62,8 @@ class Host(NodeRuntime):
         self.sync_us = (50, 2000)
         self.slice_gap_us = (1, MILLISECOND)  # between two slices of long work
         self.disk_hangs_until = 0  # no sync completes before this time
+        self.busy_until = 0  # see `spend`
+        self._work_ms = 0
         self.quick_syncs = 200  # per mille of syncs that complete inline, within the turn
         self.slow_scripts = 0  # per mille of a script's time checks that suspend it
 
@@ -101,6 +103,15 @@ class Host(NodeRuntime):
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""
         return self.world.now * self.speed_per_mille // 1000
+
+    def work_ms(self) -> int:
+        """Return the CPU time that `spend` has counted."""
+        return self._work_ms
+
+    def spend(self, cpu_ms: int) -> None:
+        """Count slow work. A tenth of it delays the next turn, so that input arrives in between."""
+        self._work_ms += cpu_ms
+        self.busy_until = max(self.busy_until, self.world.now) + cpu_ms * MILLISECOND // 10
 
     def call_after_input(self, call: Callable[[], object]) -> None:
         """Schedule a call after a random delay, which models one turn of the loop."""

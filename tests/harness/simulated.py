@@ -49,7 +49,6 @@ class _Machine(Machine):
         self._network = network
         self.may_exit = False  # if set, a refusal to start is expected and only stops this node
         self._engine: engine.Engine | None = None
-        self.cpu_ms = 0  # that a test's slow commands have taken
         self._clock_checks = (0, 0)  # clock checks: at which time, and how many
 
     def boot(self) -> None:
@@ -88,9 +87,6 @@ class _Machine(Machine):
         if (frame.sender, frame.recipient) not in network.network.cut:
             delay = network.latency(frame.sender, frame.recipient)
             self.world.after(delay, lambda: network._deliver(frame))
-
-    def work_ms(self) -> int:
-        return self.cpu_ms
 
     def is_time_up(self, began_ms: int) -> bool:
         """Count clock checks, since virtual time does not pass while a script runs."""

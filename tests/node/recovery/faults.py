@@ -22,7 +22,7 @@ class Faults:
     def before_write(self, keyspace, argv):
         node = self.cluster and self.cluster.current
         if argv[-1] == b"slow":
-            node.machine.cpu_ms += SLOW_MS
+            node.machine.spend(SLOW_MS)
             self.slow_writes.append((node, self.cluster.world.now))
         elif argv[-1] == b"hungry" and node in self.short:
             self.failures += 1

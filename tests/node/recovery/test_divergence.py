@@ -51,5 +51,5 @@ def test_the_outvoted_state_is_kept_until_an_operator_deletes_it():
         assert name in alarms(wrong)["state_outvoted"]
         disk.rename(f"{DIRECTORY}/{name}", f"copy/{name.removeprefix('outvoted-')}")
         kept = load_state(read_snapshot(disk, "copy", name.removeprefix("outvoted-")))
-        assert kept.lookup(b"order", bytes) == b"cancelled"
+        assert kept.lookup(b"order") == b"cancelled"
         wait_until(lambda: not alarms(wrong))

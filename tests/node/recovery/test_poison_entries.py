@@ -27,7 +27,7 @@ def test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped(mode, error)
     with faulty(mode) as (cluster, faults):
         faults.short, faults.error = cluster.nodes, error
         replies = cluster.leader().pipeline("PING", "INCRBY balance 100", "SET seen hungry")
-        assert replies[1:] == ["closed", "closed"]
+        assert replies in (["closed"], [b"PONG", "closed"])
         faults.supervise(8)
         assert balances(cluster) == {None}
         assert faults.failures == 2 * len(cluster.nodes)

@@ -34,16 +34,12 @@ def slow_writes_in_one_turn(faults, node):
 def test_a_replay_pauses_between_slow_commands(load):
     with faulty(SimulatedServer) as (cluster, faults):
         node = cluster.leader()
-        node.machine.slice_gap_us = (1000, 1000)
         LOADS[load](node)
         before = lengths(node), node.call("DBSIZE")
         node.kill()
-        turns = []
         faults.slow_writes.clear()
-        node.launch()
-        node.machine.on_end_of_turn = lambda: turns.append(len(faults.slow_writes))
-        cluster.wait_settled()
-        assert set(turns) >= set(range(1, WRITES + 1))
+        cluster.start(node)
+        assert slow_writes_in_one_turn(faults, node) == 1
         assert (lengths(node), node.call("DBSIZE")) == before
         if load == "once":
             LOADS[load](node)
@@ -54,13 +50,11 @@ def test_a_replay_pauses_between_slow_commands(load):
 def test_no_read_sees_a_part_of_a_paused_entry(load):
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         follower, seen = cluster.followers()[0], set()
-        follower.machine.turn_seconds = 0.002  # until its next tick
 
         def read():
             with follower.raw_client() as client:
                 client.pipeline("READONLY", f"SELECT {int(load == 'transaction')}")
                 while WRITES not in seen:
-                    follower.machine.turn_seconds = 0.002
                     seen.add(client.call("LLEN", "list"))
 
         task = cluster.spawn(read)
@@ -97,7 +91,6 @@ def test_a_start_that_is_killed_repeatedly_makes_progress():
             faults.slow_writes.clear()
             node.launch()
             while node.machine.node.loading and len(faults.slow_writes) < 4 * WRITES:
-                node.machine.turn_seconds = 0.02
                 cluster.advance(0.005)
         assert lengths(node) == [10 * WRITES, 0]
 

@@ -75,7 +75,6 @@ class SimulatedNode(Machine):
         self.readmitted = False
         self.has_bit_flips = False
         self.writes_until_failure = 0  # in the entry being applied; 0: none fails
-        self._work_ms = 0
         self._replay_ms = 0  # of the running event
         self.has_dropped_state = False  # to make room for a snapshot; a restart then misses it
         self.given_up: list[FaultyDisk] = []  # disks of voters that were removed as lost
@@ -237,15 +236,11 @@ class SimulatedNode(Machine):
 
     # --- faults --------------------------------------------------------------------------------
 
-    def work_ms(self) -> int:
-        """Return the CPU time of the slow writes."""
-        return self._work_ms
-
     def before_write(self, keyspace: Keyspace) -> None:
         """Let a write be slow, or meet a fault of the machine."""
         world, faults = self.world, self.simulation.faults
         if world.happens(faults.slow_writes):
-            self._work_ms += SLOW_WRITE_MS
+            self.spend(SLOW_WRITE_MS)
             self._replay_ms += SLOW_WRITE_MS * keyspace.context.is_replayed
         if self.writes_until_failure:
             self.writes_until_failure -= 1
