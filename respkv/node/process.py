@@ -30,7 +30,7 @@ from respkv.node.host.memory_limit import unevictable_bytes
 from respkv.node.host.open_files import fit_clients, record_files_max
 from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
-from respkv.node.host.watchdog import watch
+from respkv.node.host.watchdog import rearm, watch
 from respkv.node.life_cycle import TICKS_PER_SECOND, Environment, LifeCycle
 from respkv.node.replicated.sentinel.port import SentinelPort
 from respkv.node.runtime.asyncio_runtime import AsyncioRuntime
@@ -68,7 +68,7 @@ class Process(LifeCycle):
         self._loop = asyncio.get_running_loop()
         self._syncer = syncer
         self._collections_due = 0
-        runtime, directory = AsyncioRuntime(self._loop, syncer), str(config["dir"])
+        runtime, directory = AsyncioRuntime(self._loop, syncer, rearm), str(config["dir"])
         self._failed = runtime.failed
         environment = Environment(
             self._loop,

@@ -15,7 +15,6 @@ from respkv.clock import SeededRng
 from respkv.errors import LogFailed
 from respkv.log.file_io import STAGED_BYTES_MAX
 from respkv.log.spares import DISK_FULL_ERRNOS
-from respkv.node.host.watchdog import rearm
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.steps import Steps, failure_of
@@ -38,7 +37,9 @@ DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found th
 class AsyncioRuntime(NodeRuntime):
     """Implements `Runtime` on an asyncio event loop. `failed` gets the error that stops the node."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, syncer: Syncer) -> None:
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, syncer: Syncer, rearm_watchdog: Callable[[int], None]
+    ) -> None:
         super().__init__(loop, SeededRng(int.from_bytes(os.urandom(8), "little")))
         self.failed: asyncio.Future[None] = loop.create_future()
         self._loop = loop
@@ -46,6 +47,7 @@ class AsyncioRuntime(NodeRuntime):
         self._monotonic_ms = 0
         self._read_at = self._valid_until = 0.0  # of `_monotonic_ms`, by the wall clock
         self._syncer = syncer
+        self._rearm_watchdog = rearm_watchdog
         self._steps: deque[Steps[None]] = deque()
         self._slice_ended = 0.0
         self._threads = ThreadPoolExecutor(THREADS_MAX + BACKGROUND_THREADS)
@@ -133,7 +135,7 @@ class AsyncioRuntime(NodeRuntime):
 
     def set_watchdog(self, factor: int) -> None:
         """Let the rest of this turn take so many times the usual limit of CPU time."""
-        rearm(factor)
+        self._rearm_watchdog(factor)
 
     def run_steps(self, steps: Steps[None]) -> None:
         """Run a job incrementally, in time slices. Concurrent jobs take steps round-robin."""

@@ -1,5 +1,9 @@
 """A poison entry, which crashes every process that applies it, is skipped without data loss."""
 
+import json
+import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -35,6 +39,42 @@ def test_a_server_skips_an_entry_that_crashed_it_twice(tmp_path: Path, end: str)
         server.start()
         assert server.ask(b"GET key") == b"$12\r\nbefore,after\r\n"
         assert "is skipped" in server.log.read_text()
+
+
+def test_the_watchdog_lets_a_replay_take_longer_than_the_first_run(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data", program=PROGRAM) as server:
+        assert server.ask(f"APPEND key slow:{tmp_path}/cold".encode()).startswith(b":")
+        server.stop()
+        (tmp_path / "cold").touch()
+        server.start()
+        assert server.ask(b"EXISTS key") == b":1\r\n"
+
+
+def test_the_advised_command_skips_an_acknowledged_entry(tmp_path: Path) -> None:
+    def respkv(*words: str) -> subprocess.CompletedProcess[str]:
+        command = [sys.executable, "-m", "respkv", *words, "--port", str(server.port)]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    def advice() -> re.Match[str] | None:
+        if not server.is_running:
+            server.launch()
+        return re.search(r"run: respkv (skip-entry \d+)", server.ask(b"GET other").decode())
+
+    with ServerProcess(tmp_path / "data", program=PROGRAM) as server:
+        assert server.ask(f"APPEND key fatal:{tmp_path}/small".encode()).startswith(b":")
+        assert server.ask(b"SET other kept") == b"+OK\r\n"
+        assert "stuck on no entry" in respkv("skip-entry", "1").stderr
+        server.stop()
+        (tmp_path / "small").touch()
+        wait_until(advice, server.log_text)
+        found, probe = advice(), respkv("healthcheck", "--ready")
+        assert probe.returncode == 1
+        assert "APPEND 'key'" in probe.stdout + probe.stderr
+        done = respkv(*found[1].split(), "--json")
+        assert json.loads(done.stdout)["commands"] == "APPEND 'key'"
+        server.wait_ready()
+        assert server.ask(b"MGET key other") == b"*2\r\n$-1\r\n$4\r\nkept\r\n"
+        assert "alarm entry_skipped" in respkv("healthcheck").stdout
 
 
 def test_a_cluster_skips_an_entry_that_crashes_every_node(tmp_path: Path) -> None:

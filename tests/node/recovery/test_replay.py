@@ -71,7 +71,7 @@ def test_checkpoints_bound_the_time_of_a_replay(mode, load):
     with faulty(mode) as (cluster, faults):
         for _ in range(10):
             LOADS[load](cluster.leader())
-            cluster.advance(0.5)
+            cluster.advance(2)
         for node in cluster.nodes:
             node.kill()
         faults.slow_writes.clear()

@@ -13,7 +13,7 @@ from tests.replica.one_voter import OneVoter
 
 def runtime_with(syncer):
     wal = OneVoter(FaultyDisk(SeededRng(1))).replica.log_writer.wal
-    runtime = AsyncioRuntime(asyncio.get_running_loop(), syncer)
+    runtime = AsyncioRuntime(asyncio.get_running_loop(), syncer, lambda _: None)
     runtime.wal = wal
     runtime.log_writer = LogWriter(wal, runtime, wait_for_sync=False, when_full=lambda: None)
     runtime.send_messages = lambda: None

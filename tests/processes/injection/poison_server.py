@@ -1,11 +1,15 @@
 """Runs `respkv server` with poison commands: APPEND of "fatal" crashes it, "endless" hangs it.
 
+Once the file that it names exists, APPEND of "fatal:FILE" crashes it too, and "slow:FILE" takes
+longer than the watchdog allows.
+
 python -m tests.processes.injection.poison_server OPTIONS OF respkv server
 """
 
 import os
 import signal
 import sys
+import time
 
 from respkv.cli.server import server
 from respkv.commands.table import Argv, lookup
@@ -22,8 +26,14 @@ def main(arguments: list[str]) -> int:
     append = command.handler
 
     def append_or_die(keyspace: Keyspace, argv: Argv) -> Reply:
-        if argv[2] == b"fatal":
+        kind, _, file = argv[2].partition(b":")
+        is_armed = not file or os.path.exists(file)
+        if kind == b"fatal" and is_armed:
             os.kill(os.getpid(), signal.SIGKILL)
+        if kind == b"slow" and is_armed:
+            end = time.process_time() + 1.5 * watchdog.TURN_SECONDS_MAX
+            while time.process_time() < end:
+                pass
         if argv[2] == b"endless":
             while True:
                 pass
