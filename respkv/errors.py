@@ -406,6 +406,12 @@ class DataDamaged(CommandError):
     default_text = b"TRYAGAIN This node's copy of the data is damaged; see the server's log"
 
 
+class DataUnreadable(CommandError):
+    """A command needs a record that this node cannot read now. It has had no effect."""
+
+    default_text = b"TRYAGAIN This node cannot read a data file; see the server's log"
+
+
 class TryAgain(CommandError):
     """The command was dropped before it reached the log: it did not and will not run.
 

@@ -4,7 +4,6 @@ import logging
 from typing import Final
 
 from respkv.node.node import Node
-from respkv.replica.snapshots.damage_recovery import salvage_advice
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.replica.snapshots.scrubber import Loss
 from respkv.storage.compaction import STEP_COST
@@ -65,8 +64,8 @@ class DamageWatch:
         for manager in managers:
             damage = manager.damage
             if damage is not None:
-                alone = salvage_advice(node.runtime.storage.volume.directory)
-                advice = _FROM_PEERS if manager.recovery.has_peers else alone
+                recovery = manager.recovery
+                advice = _FROM_PEERS if recovery.has_peers else recovery.advice(damage)
                 node.alarms.set(ALARM, f"{damage.description}. {advice}")
                 return
             if manager.scrubber.losses:

@@ -27,7 +27,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName
 from respkv.replica.snapshots.export import DAMAGED_STATUS, exporting
 from respkv.steps import complete
-from respkv.storage.damage import RecordDamaged, damage_in
+from respkv.storage.damage import RecordDamaged, blames_file, damage_in
 from respkv.storage.volume import FileSet, Volume
 
 DIGEST_NICENESS = 10  # nothing waits for a digest alone
@@ -58,7 +58,8 @@ def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target
     except StopIteration as end:
         _exit(0, end.value)
     except (LogDamaged, RecordDamaged) as error:
-        _exit(DAMAGED_STATUS, damage_in(error, directory).description)
+        damage = damage_in(error, directory)
+        _exit(DAMAGED_STATUS if blames_file(damage) else 1, damage.description)
     except OSError as error:
         _exit(1, str(error))
     except MemoryError:

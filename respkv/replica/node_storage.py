@@ -13,6 +13,7 @@ from respkv.storage.volume import FileSet, Volume, owner_of
 
 AMPLE: Final = -1  # in place of the room: no write can exceed it
 SHRUNK_BYTES_MAX: Final = 2 << 20  # evicting this much takes about 10 ms
+READ_ERROR_TICKS: Final = 100
 
 
 class NodeStorage:
@@ -32,8 +33,10 @@ class NodeStorage:
         self.room_bytes = AMPLE  # that writes may add to the disk until it is next measured
         self.claimed_bytes = 0  # of that room
         self.measurements = 0
-        self.checks_keys = False  # the room is not ample, or a value may be lost
+        self.checks_keys = False  # the room is not ample, or a value may be lost or unreadable
         self.may_have_lost_keys = False
+        self.read_error_ticks = 0  # while positive, a write's records are read before it is logged
+        self.volume.on_read_error = self._note_read_error
         self.compactions_running = 0
         self.scrub_credit = 0  # the cost of the steps that scrubbers may still take
         self.scrub_passes = 0
@@ -47,7 +50,12 @@ class NodeStorage:
         """Record a measurement of the disk, which does not include `claimed_bytes` yet."""
         self.room_bytes, self.claimed_bytes = room_bytes, claimed_bytes
         self.measurements += 1
-        self.checks_keys = room_bytes != AMPLE or self.may_have_lost_keys
+        self.checks_keys = (
+            room_bytes != AMPLE or self.may_have_lost_keys or self.read_error_ticks > 0
+        )
+
+    def _note_read_error(self) -> None:
+        self.read_error_ticks, self.checks_keys = READ_ERROR_TICKS, True
 
     def claim(self, size: int) -> bool:
         """Take some of the room, if there is enough."""
@@ -86,4 +94,5 @@ class NodeStorage:
         """Keep the cache and the probes within their bounds; call it between turns."""
         self.volume.forget_fetched()
         self.prefetcher.tick()
+        self.read_error_ticks = max(self.read_error_ticks - 1, 0)
         self.trim_cache(cache_bytes)

@@ -10,13 +10,14 @@ from respkv.commands.common.value_keys import reads_values
 from respkv.commands.element_probes import probe_elements
 from respkv.commands.table import MOVABLE_KEYS, PUBSUB, Command, lookup
 from respkv.entry import Entry
-from respkv.errors import CommandError
+from respkv.errors import CommandError, DataUnreadable
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
 from respkv.replica.apply.replay import parse_entry
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import Item
 from respkv.replica.runtime import Runtime
+from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 from respkv.wire.run import Argv, Run
 
@@ -178,6 +179,24 @@ class PrefetchWait:
     def _end(self, retry: Callable[[], None]) -> None:
         self.is_waiting, self._has_waited = False, True
         retry()
+
+
+def refusal_for_read_error(keyspace: Keyspace, db: int, argv: Argv) -> CommandError | None:
+    """Read the records of a command that is not logged yet; return an error if that fails."""
+    probe = CommandProbe(keyspace.databases, db)
+    try:
+        probe.add_runs([([argv], b"")])
+        probe.read_cold()
+    except RecordDamaged:
+        return DataUnreadable()
+    return None
+
+
+def read_swept(keyspace: Keyspace, keys_max: int, now_ms: int) -> None:
+    """Read the records of a sweep that is not logged yet; raises `RecordDamaged` if that fails."""
+    probe = CommandProbe(keyspace.databases, 0)
+    probe.add_sweep(keys_max, now_ms)
+    probe.read_cold()
 
 
 def probe_entry(keyspace: Keyspace, entry: Entry, runs: list[Run]) -> CommandProbe:

@@ -20,7 +20,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
 from respkv.replica.snapshots.saved_states import loading_state
 from respkv.steps import Steps, complete
-from respkv.storage.damage import damage_in
+from respkv.storage.damage import Unreadable, damage_in
 from respkv.storage.manifest import read_manifest
 from respkv.storage.volume import FileSet, Volume, copies_of, owner_of
 
@@ -52,7 +52,7 @@ def recovering_replica(
     file_set, damage = backing.store.file_set, None
     try:
         _finish_publishing(file_set.volume, state)
-        _remove_unused(file_set, state)
+        _prepare_loading(file_set, state)
         keyspace = yield from loading_state(backing, state, databases)
     except (LogDamaged, OSError) as error:
         damage = damage_in(error, file_set.volume.directory)
@@ -64,7 +64,7 @@ def recovering_replica(
         for older in snapshots(volume.fs, volume.directory, partition):
             if older.index < index:
                 volume.fs.remove(volume.path(older.name))
-        complete(file_set.deleting())  # the replay needs their space
+        _remove_unused(file_set, state)  # the replay needs the space
     raft = Raft(
         node_id,
         voters,
@@ -92,7 +92,12 @@ def recovering_replica(
 def _keep_damaged(file_set: FileSet, state: SnapshotName) -> None:
     """Hold all files until the state is replaced: a damaged manifest does not tell its own."""
     names = original_names(file_set.volume.fs, file_set.volume.directory)
-    file_set.add_manifest(state.checkpoint, [at for at in names if owner_of(at) == file_set.owner])
+    own = [name for name in names if owner_of(name) == file_set.owner]
+    # A state that is only a snapshot file must not pass for a checkpoint.
+    if state.checkpoint in names or (state.index and state.name not in names):
+        file_set.add_manifest(state.checkpoint, own)
+    for other in checkpoints(file_set.volume.fs, file_set.volume.directory, state.partition):
+        file_set.add_manifest(other.checkpoint, own)
     file_set.find_obsolete()
 
 
@@ -109,25 +114,26 @@ def _finish_publishing(volume: Volume, state: SnapshotName) -> None:
         volume.fs.sync_directory(volume.directory)
 
 
-def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:
-    """Remove all checkpoints but that of `state`, and the files that it does not name."""
-    fs, directory = file_set.volume.fs, file_set.volume.directory
-    names = original_names(fs, directory)
+def _prepare_loading(file_set: FileSet, state: SnapshotName) -> None:
+    """Hold the files of the state's checkpoint, or else make room to load its snapshot file."""
+    volume = file_set.volume
+    names = original_names(volume.fs, volume.directory)
     if state.checkpoint in names:
-        manifest = read_manifest(file_set.volume, state.checkpoint)
-        file_set.add_manifest(state.checkpoint, manifest.files())
+        file_set.add_manifest(state.checkpoint, read_manifest(volume, state.checkpoint).files())
     elif state.index and state.name not in names:
-        raise LogDamaged(
-            directory,
-            0,
-            f"the log starts after {state.checkpoint} or {state.name}, which is missing",
-        )
-    for other in checkpoints(fs, directory, state.partition):
+        why = f"the log starts after {state.checkpoint} or {state.name}, which is missing"
+        raise Unreadable(volume.directory, 0, why)
+    else:  # loading may need the space of an interrupted attempt
+        _remove_unused(file_set, state)
+
+
+def _remove_unused(file_set: FileSet, state: SnapshotName) -> None:
+    """Remove all checkpoints but that of `state`, and the files that nothing holds."""
+    for other in checkpoints(file_set.volume.fs, file_set.volume.directory, state.partition):
         if other.name != state.name:
             file_set.remove_manifest(other.checkpoint)
     file_set.find_obsolete()
-    if state.checkpoint not in names:  # loading may need the space of an interrupted attempt
-        complete(file_set.deleting())
+    complete(file_set.deleting())
 
 
 def _configuration(found: RecoveredPartition) -> Configuration | None:

@@ -2,6 +2,7 @@
 
 import logging
 import math
+import sys
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,7 +19,7 @@ from respkv.search.deadlines import DocumentDeadlines
 from respkv.search.documents import Source, has_type, indexed_source
 from respkv.search.schema import Schema, parse_schema
 from respkv.steps import Steps
-from respkv.storage.damage import RecordLost
+from respkv.storage.damage import RecordLost, RecordUnreadable
 
 if TYPE_CHECKING:
     from respkv.search.index.index import Index
@@ -31,6 +32,8 @@ STEP_WORK: Final = 4_000  # about a millisecond
 BUILD_SPEEDUP: Final = 16  # a build takes this much more work in a step
 INLINE_WORK_MAX: Final = 1_000_000  # the most that is done without serving other clients
 INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a database this small
+RETRY_TICKS: Final = 10  # until an index is built again after a read error; doubles each time
+RETRY_TICKS_MAX: Final = 3_000
 
 INCOMPLETE: Final = (
     b"ERR this node could not index every document, and its log says why. Search on another node, "
@@ -97,6 +100,7 @@ class LocalIndex:
         self.is_building = True
         self.is_loading = False  # its build waits for `end_loading`
         self.has_failed = False
+        self.has_met_read_error = False
         self.is_dropped = False
         self.changes = 0  # grows before each change of the built index
         self.backlog: dict[bytes, None] = {}
@@ -227,6 +231,7 @@ class LocalIndex:
         if not self.has_failed:
             logger.exception("indexing has failed, so searches in the affected index get an error")
         self.has_failed = True
+        self.has_met_read_error |= isinstance(sys.exception(), RecordUnreadable)
 
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
@@ -263,6 +268,8 @@ class Indexer:
         self._added = added
         self._version = 0  # of the definitions
         self._turn = 0
+        self._failed_ticks = 0
+        self._retry_ticks = RETRY_TICKS
         self._touched: set[bytes] = set()
         keyspace.touched = self._touched
 
@@ -298,6 +305,16 @@ class Indexer:
                 prefixes = local.schema.prefixes
                 local.backlog |= {key: None for key in changed if key.startswith(prefixes)}
         if self._version != self._keyspace.indexes.version:
+            self._adopt_definitions()
+
+    def tick(self) -> None:
+        """After a pause, drop the indexes that a read error has left incomplete, to build them anew."""
+        failed = [name for name, local in self.by_name.items() if local.has_met_read_error]
+        self._failed_ticks = self._failed_ticks + 1 if failed else 0
+        if self._failed_ticks >= self._retry_ticks:
+            self._retry_ticks = min(2 * self._retry_ticks, RETRY_TICKS_MAX)
+            for name in failed:
+                self._free(self.by_name.pop(name).free_some)
             self._adopt_definitions()
 
     def _adopt_definitions(self) -> None:

@@ -35,6 +35,7 @@ class FaultyFile:
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes."""
+        self._disk.check_read()
         data = bytes(self._inode.content[offset : offset + size])
         self._disk.read_bytes += len(data)
         return data
@@ -113,6 +114,8 @@ class FaultyDisk:
         self.syncs = 0  # of files and directories
         self.fail_next = 0  # errno that the next operation raises
         self.fail_at = -1  # number of the operation that fails; -1: none
+        self.read_errno = 0  # errno that every read raises; 0: none
+        self.failed_reads = 0
         self.syncs_lie = False  # a planted fault: syncs report success and do nothing
         self.has_links = True
         self.lost_writes = 0
@@ -132,6 +135,12 @@ class FaultyDisk:
         if self.fail_next:
             number, self.fail_next = self.fail_next, 0
             raise OSError(number, "injected")
+
+    def check_read(self) -> None:
+        """Fail a read while `read_errno` is set."""
+        if self.read_errno:
+            self.failed_reads += 1
+            raise OSError(self.read_errno, "injected")
 
     # --- FileSystem --------------------------------------------------------------------------
 
@@ -173,10 +182,12 @@ class FaultyDisk:
     def read_disk(self, path: str) -> bytes:
         """Sync a file and return its durable content, bypassing the page cache."""
         self.open(path).datasync()
+        self.check_read()
         return bytes(self._names[path].durable)
 
     def read_cached(self, file: File, offset: int, size: int) -> bytes | None:
         """Read, or decide at random that the read would wait for the device."""
+        self.check_read()
         return file.read_at(offset, size) if self.rng.below(4) else None
 
     def advise_random(self, file: File) -> None:

@@ -9,10 +9,11 @@ from zlib import crc32
 
 from respkv.log.chunks import frame_chunks, read_chunks
 from respkv.log.damage import LogDamaged
+from respkv.log.files import File
 from respkv.log.snapshot import MIRROR_PREFIX
 from respkv.steps import Steps, Work
-from respkv.storage.damage import damage_in
-from respkv.storage.volume import Volume, copies_of, owner_of
+from respkv.storage.damage import Unreadable, damage_in, is_read_error
+from respkv.storage.volume import Volume, copies_of, drop_cached_pages, owner_of
 
 SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 
@@ -44,7 +45,7 @@ def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
     """Yield the chunks of a file. From a damaged chunk on, they come from its mirror.
 
     Raises:
-        LogDamaged: it is missing or has changed since it was written, and so has any mirror.
+        LogDamaged: it is `Unreadable` or has changed since it was written, and so has any mirror.
     """
     first, count = b"", 0
     try:
@@ -64,8 +65,8 @@ def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
                 raise damage
             volume.masked[name] = damage
             yield from islice(chunks, max(count - 1, 0), None)
-    except LogDamaged:
-        raise damage from None
+    except LogDamaged as error:
+        raise (error if is_read_error(error) and not is_read_error(damage) else damage) from None
 
 
 def verifying(volume: Volume, name: str) -> Steps[bool]:
@@ -89,14 +90,25 @@ def _read_copy(volume: Volume, name: str, copy: str) -> Generator[bytes, None, N
     path = volume.path(copy)
     try:
         with closing(volume.fs.open(path)) as file:
-            end = file.size()  # a damaged size must not allocate gigabytes
-            yield from read_chunks(
-                lambda at, size: file.read_at(at, min(size, end - at)), path, 0, _salt(name)
-            )
-    except FileNotFoundError:
-        raise LogDamaged(path, 0, "the file is missing") from None
+            read_at = partial(_read_exactly, file, path, file.size())
+            try:
+                yield from read_chunks(read_at, path, 0, _salt(name))
+            except Unreadable:
+                raise
+            except LogDamaged as damage:  # one read is no proof
+                drop_cached_pages(file)
+                read_at = partial(_read_exactly, file, path, file.size())
+                yield from read_chunks(read_at, path, damage.offset, _salt(name))
     except OSError as error:
         raise damage_in(error, path) from None
+
+
+def _read_exactly(file: File, path: str, end: int, offset: int, size: int) -> bytes:
+    size = min(size, end - offset)  # a damaged size must not allocate gigabytes
+    data = file.read_at(offset, size)
+    if len(data) < size:
+        raise Unreadable(path, offset, "the file is truncated")
+    return data
 
 
 def _salt(name: str) -> int:

@@ -34,7 +34,7 @@ def needs_compaction(store: Store, tables: list[Table], ratio: float = START_RAT
     if any([file.is_condemned for file in store.records.files.values()]):
         return True
     allowed = ratio * sum([table.live_bytes for table in tables]) + _small_bytes(store)
-    allowed += sum([file.size for file in _with_losses(store, tables)])
+    allowed += sum([file.size for file in _staying(store, tables)])
     return store.records.total_bytes > allowed or len(_small_files(store)) > SMALL_FILES_MAX
 
 
@@ -46,7 +46,7 @@ def compacting(
     `tables` are all that the store has. At most `copied_max` bytes are written.
 
     Raises:
-        RecordDamaged: a live record is damaged; it is not copied.
+        RecordDamaged: a live record is damaged, or unreadable in a condemned file.
     """
     store.records.end_file()  # now: a table that is added before the first step must not use it
     store.compacted_tables = tables
@@ -59,7 +59,7 @@ def _compacting(
     records = store.records
     live = yield from _tallying(tables, files)
     excess = records.total_bytes - ratio * sum([table.live_bytes for table in tables])
-    excess -= sum([file.size for file in _with_losses(store, tables)])
+    excess -= sum([file.size for file in _staying(store, tables)])
     files = _removable(store, tables, files)
     small = _small_files(store)
     victims = []
@@ -75,7 +75,7 @@ def _compacting(
                 store.volume.loaded_bytes += file.size
                 unload.callback(_unload, file)
                 yield file.load
-        yield from _walking(store, tables, victims, Table.rewrite, STEP_COST_MAX)
+        victims = yield from _emptying(store, tables, victims)
     store.compacted_tables = None
     while store.is_checkpointing:  # it may have the old addresses
         yield PAUSED
@@ -113,7 +113,7 @@ def compact_unsaved(store: Store, tables: list[Table], dead_one_in: int) -> None
     files = [
         file
         for file in records.closed_files()
-        if not (file.is_being_saved or store.file_set.is_shared(file.name))
+        if not (file.is_being_saved or file.is_postponed or store.file_set.is_shared(file.name))
     ]
     live = finish(_tallying(tables, files)) if files else []
     victims, room = [], volume.unwritten_bytes_max
@@ -121,7 +121,7 @@ def compact_unsaved(store: Store, tables: list[Table], dead_one_in: int) -> None
         if dead_one_in * (file.size - live[file.slot]) >= file.size and live[file.slot] <= room:
             victims.append(file)
             room -= live[file.slot]
-    complete(_walking(store, tables, victims, Table.rewrite, STEP_COST_MAX))
+    victims = complete(_emptying(store, tables, victims))
     for file in _removable(store, tables, victims):
         records.retire(file)
         store.file_set.delete_if_obsolete(file.name)
@@ -129,6 +129,15 @@ def compact_unsaved(store: Store, tables: list[Table], dead_one_in: int) -> None
     if records.is_stalled:
         records.flush()
     records.has_new_file, records.burst_start = False, records.appended_bytes
+
+
+def _emptying(store: Store, tables: list[Table], files: list[RecordFile]) -> Work[list[RecordFile]]:
+    """Copy the live records of some files; return those of the files that could be read."""
+    kept: set[RecordFile] = set()
+    yield from _walking(
+        store, tables, files, lambda table, positions: table.rewrite(positions, kept), STEP_COST_MAX
+    )
+    return [file for file in files if file not in kept]
 
 
 def _tallying(tables: list[Table], files: list[RecordFile]) -> Steps[list[int]]:
@@ -144,15 +153,19 @@ def _tallying(tables: list[Table], files: list[RecordFile]) -> Steps[list[int]]:
     return live
 
 
-def _with_losses(store: Store, tables: list[Table]) -> list[RecordFile]:
-    """Return the files with lost records. They stay, so that an operator can restore them."""
+def _staying(store: Store, tables: list[Table]) -> list[RecordFile]:
+    """Return the postponed files, and those with lost records, which an operator may restore."""
     slots = {at >> SLOT_SHIFT for table in tables if not table.is_dropped for at in table.lost}
-    return [store.records.files[slot] for slot in sorted(slots)]
+    return [
+        file
+        for file in store.records.files.values()
+        if file.slot in slots or (file.is_postponed and not file.is_condemned)
+    ]
 
 
 def _removable(store: Store, tables: list[Table], files: list[RecordFile]) -> list[RecordFile]:
-    """Leave out the files with lost records, and those that another compaction has retired."""
-    kept = _with_losses(store, tables)
+    """Leave out the files that stay, and those that another compaction has retired."""
+    kept = _staying(store, tables)
     return [at for at in files if store.records.files.get(at.slot) is at and at not in kept]
 
 
@@ -164,7 +177,9 @@ def _unload(file: RecordFile) -> None:
 def scrubbing(
     store: Store, tables: list[Table], read: Callable[[Table, list[int]], None]
 ) -> Work[None]:
-    """Have `read` verify every live record."""
+    """Have `read` verify every live record, and let compaction try the postponed files again."""
+    for file in store.records.files.values():
+        file.is_postponed = False
     yield from _walking(store, tables, list(store.records.files.values()), read, STEP_COST)
 
 
@@ -202,4 +217,5 @@ def _small_bytes(store: Store) -> int:
 
 
 def _small_files(store: Store) -> list[RecordFile]:
-    return [file for file in store.records.files.values() if file.size < _small_bytes(store)]
+    files = store.records.files.values()
+    return [file for file in files if file.size < _small_bytes(store) and not file.is_postponed]

@@ -1,4 +1,4 @@
-"""Tells damaged data from the other reasons for which a file operation fails."""
+"""Tells data that was read and is wrong from data that cannot be read now."""
 
 import errno
 from typing import Final
@@ -6,24 +6,41 @@ from typing import Final
 from respkv.log.damage import LogDamaged
 from respkv.log.spares import DISK_FULL_ERRNOS
 
-# The last two are what Linux file systems report for a failed checksum and for corrupt metadata.
-DAMAGE_ERRNOS: Final = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", 0))
 # The reason for a record that `Table.write_unknown` has made unreadable.
 DERIVED: Final = "a write to this key needed a damaged value"
 SHOWN_KEY_BYTES_MAX: Final = 200
 NO_DESCRIPTOR_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
+_MEMORY_AND_DESCRIPTORS: Final = (*NO_DESCRIPTOR_ERRNOS, errno.ENOMEM)
+
+
+class Unreadable(LogDamaged):
+    """The bytes were not delivered. That says nothing about them, so nothing may be given up.
+
+    `cause` is the errno of the read; 0 if the file was missing or ended too soon.
+    """
+
+    def __init__(self, file: str, offset: int, why: str, cause: int = 0, advice: str = "") -> None:
+        super().__init__(file, offset, why)
+        if cause:
+            self.description = f"{file} cannot be read at byte {offset}: {why}"
+        self.args = (f"{self.description}. {advice}" if advice else self.description,)
+        self.cause = cause
 
 
 class RecordDamaged(OSError):
-    """A record cannot be read. Like any OSError it concerns this machine, and not the request."""
+    """A read has no result. Like any OSError it concerns this machine, and not the request."""
 
     def __init__(self, damage: LogDamaged) -> None:
         super().__init__(errno.EIO, str(damage))
         self.damage = damage
 
 
+class RecordUnreadable(RecordDamaged):
+    """A record cannot be read now. The reader had changed nothing, so the store stays in use."""
+
+
 class RecordLost(RecordDamaged):
-    """A record cannot be read, and nothing can replace it. The store's other keys stay in use."""
+    """A record is wrong, and nothing can replace it. The store's other keys stay in use."""
 
     def __init__(self, damage: LogDamaged, key: bytes | None, position: int) -> None:
         super().__init__(damage)
@@ -37,16 +54,33 @@ def shown_key(key: bytes) -> str:
 
 
 def damage_in(error: LogDamaged | OSError, path: str) -> LogDamaged:
-    """Return the damage that made a read at or below `path` fail; raise any other error again."""
+    """Return why a read at or below `path` has failed; raise an error of no read again."""
     if isinstance(error, LogDamaged):
         return error.with_traceback(None)
     if isinstance(error, RecordDamaged):
         return error.damage
-    if error.errno not in DAMAGE_ERRNOS:
+    if isinstance(error, PermissionError) or error.errno in DISK_FULL_ERRNOS:
         raise error
-    return LogDamaged(error.filename or path, 0, f"it cannot be read ({error.strerror})")
+    return unreadable(error, error.filename or path, 0)
+
+
+def unreadable(error: OSError, path: str, offset: int) -> Unreadable:
+    """Describe a failure to open or to read a file."""
+    if isinstance(error, FileNotFoundError):
+        return Unreadable(path, offset, "the file is missing")
+    return Unreadable(path, offset, error.strerror or str(error), error.errno or errno.EIO)
+
+
+def is_read_error(damage: LogDamaged | None) -> bool:
+    """Return whether the operating system has refused to read a file that exists."""
+    return isinstance(damage, Unreadable) and damage.cause != 0
+
+
+def blames_file(damage: LogDamaged) -> bool:
+    """Return False if a read has only lacked a descriptor or memory."""
+    return not (isinstance(damage, Unreadable) and damage.cause in _MEMORY_AND_DESCRIPTORS)
 
 
 def is_shortage(error: OSError) -> bool:
     """Return whether disk space, descriptors or memory were lacking, so that a retry may work."""
-    return error.errno in (*DISK_FULL_ERRNOS, *NO_DESCRIPTOR_ERRNOS, errno.ENOMEM)
+    return error.errno in (*DISK_FULL_ERRNOS, *_MEMORY_AND_DESCRIPTORS)

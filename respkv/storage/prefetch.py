@@ -9,9 +9,11 @@ and the others are repeated when that has ended.
 
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
 
+from respkv.storage.damage import RecordLost
 from respkv.storage.records import FileRange, RangeReader, merged, range_of
 from respkv.storage.table import Table
 from respkv.storage.volume import Volume
@@ -87,6 +89,17 @@ class Probe:
         """Probe the record at a position."""
         if len(self.cold) >= COLD_PROBES_MAX or table.fetch_at(position, is_whole):
             self.cold.append(ColdRead(table, None, position, table.address(position), is_whole))
+
+    def read_cold(self) -> None:
+        """Read the cold records, waiting for the device; raises like `Table.read`."""
+        for cold in self.cold:
+            with suppress(RecordLost):
+                if cold.key is not None:
+                    cold.table.find(cold.key, cold.is_whole)
+                elif cold.is_whole:
+                    cold.table.read(cold.position)
+                else:
+                    cold.table.read_head(cold.position)
 
     def repeat(self) -> bool:
         """Probe the cold records again, up to the first that still is; return whether none is."""

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Final
 from xxhash import xxh32_digest
 
 from respkv.log.damage import LogDamaged
-from respkv.storage.damage import DAMAGE_ERRNOS, DERIVED, RecordDamaged, is_shortage
-from respkv.storage.volume import RECORDS, FileSet, Volume
+from respkv.storage.damage import DERIVED, RecordDamaged, Unreadable, is_shortage, unreadable
+from respkv.storage.volume import RECORDS, FileSet, Volume, drop_cached_pages
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -93,16 +93,22 @@ class RecordFile:
         self.loaded = b""  # its content, while compaction reads much of it
         self.is_condemned = False  # deleted or truncated: compaction saves what can still be read
         self.is_being_saved = False  # the running checkpoint may refer to it
+        self.is_postponed = False  # compaction could not read it, and waits for the next scrub
+        self._has_mismatched = False
 
     def read(self, address: int) -> bytes:
         """Return the body of a record.
 
         Raises:
-            RecordDamaged: it has changed since it was written, or cannot be read.
+            RecordDamaged: two reads show that it has changed, or it is `Unreadable`.
         """
-        offset = int(offset_at(address))
-        record = self.read_unverified(offset, int(size_at(address)))
+        offset, size = int(offset_at(address)), int(size_at(address))
+        record = self.read_unverified(offset, size)
         body = self.body_in(record, address)
+        if not body and offset < self.written:
+            record = self._read_file(offset, size, not self._has_mismatched)
+            body = self.body_in(record, address)
+            self._has_mismatched = not body  # dropping its pages for each record would be slow
         if body:
             return body
         is_derived = record.endswith(
@@ -121,17 +127,27 @@ class RecordFile:
         return Fetched(self, address, body, len(body))
 
     def read_unverified(self, offset: int, size: int) -> bytes:
-        """Return the bytes of a record, or a part of them; raises `RecordDamaged` for an I/O error."""
+        """Return the bytes of a record, or a part of them; raises `RecordDamaged` if it cannot."""
         if offset >= self.written:
             return bytes(self.buffer[offset - self.written : offset - self.written + size])
         if offset + size <= len(self.loaded):
             return self.loaded[offset : offset + size]
+        return self._read_file(offset, size, False)
+
+    def _read_file(self, offset: int, size: int, from_device: bool) -> bytes:
+        volume = self.volume
         try:
-            return self.volume.file(self.name).read_at(offset, size)
+            file = volume.file(self.name)
+            if from_device:
+                drop_cached_pages(file)
+            data = file.read_at(offset, size)
+            if len(data) >= min(size, self.written - offset):
+                return data
+            failure = Unreadable(volume.path(self.name), offset, "the file is truncated")
         except OSError as error:
-            if error.errno not in DAMAGE_ERRNOS:
-                raise
-            raise self._damaged(offset, f"it cannot be read ({error.strerror})") from None
+            failure = unreadable(error, volume.path(self.name), offset)
+        volume.note_read_error()
+        raise RecordDamaged(failure)
 
     def fetch(self, address: int, is_whole: bool) -> Fetched | None:
         """Like `read` or `read_head`, but return None rather than wait for the device."""
@@ -158,7 +174,8 @@ class RecordFile:
                 return self.read_unverified(offset, size)
             return volume.read_cached(volume.file(self.name), offset, size)
         except OSError:
-            return b""  # the read reports it
+            volume.note_read_error()
+            return None  # the read reports it
 
     def body_in(self, record: bytes, address: int) -> bytes:
         """Return the body in the bytes of a record; b"" if the checksum fails."""
@@ -208,6 +225,7 @@ class Records:
         self.appended_bytes = 0
         self.is_stalled = False  # the last flush has failed
         self.stall_errno = 0
+        self.vital_damage: LogDamaged | None = None  # that a read of a vital table has met
         self.has_new_file = False  # since `compact_burst` has looked
         self.burst_start = 0  # `appended_bytes` when a compaction last had a chance to run
         self.volume = None if file_set is None else file_set.volume
@@ -255,6 +273,11 @@ class Records:
             if file.written < file.size and not self.is_stalled:
                 self._write(file)
         return not self.is_stalled
+
+    def check_vital(self) -> None:
+        """Raise `RecordDamaged` if a read of a vital table has failed, which its owner hides."""
+        if self.vital_damage is not None:
+            raise RecordDamaged(self.vital_damage)
 
     def is_backlogged(self) -> bool:
         """Return whether so much waits in memory for disk space that the owner must stop adding."""
@@ -341,8 +364,11 @@ class RangeReader:
         fs = self._volume.fs
         for name, ranges in groupby(self.ranges, itemgetter(0)):
             # The file may be gone by now. Otherwise the real read reports the error.
-            with suppress(OSError), closing(fs.open(self._volume.path(name))) as file:
-                fs.advise_random(file)
-                for _, start, end in ranges:
-                    file.read_at(start, end - start)
-                    self.done += 1
+            try:
+                with closing(fs.open(self._volume.path(name))) as file:
+                    fs.advise_random(file)
+                    for _, start, end in ranges:
+                        file.read_at(start, end - start)
+                        self.done += 1
+            except OSError:
+                self._volume.note_read_error()

@@ -8,6 +8,7 @@ from typing import Final
 from respkv.log.damage import LogDamaged
 from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
+from respkv.storage.damage import Unreadable, damage_in, is_read_error
 from respkv.storage.index_files import apply_chunk
 from respkv.storage.manifest import read_manifest
 from respkv.storage.records import SALT_DIGITS, RecordFile, Records
@@ -152,16 +153,17 @@ class Store:
                 if file.written and not file.is_condemned:
                     self.check_size(file.name, file.written)
             except LogDamaged as damage:
-                file.is_condemned = True
-                found.append(damage)
+                if not is_read_error(damage):
+                    file.is_condemned = True
+                    found.append(damage)
         return found
 
     def check_size(self, name: str, size: int) -> None:
-        """Raise `LogDamaged` if a record file is missing, or shorter than `size`."""
+        """Raise `Unreadable` if a record file cannot be opened, or is shorter than `size`."""
         try:
             with closing(self.volume.fs.open(self.volume.path(name))) as file:
                 found = file.size()
-        except FileNotFoundError:
-            raise LogDamaged(self.volume.path(name), 0, "the file is missing") from None
+        except OSError as error:
+            raise damage_in(error, self.volume.path(name)) from None
         if found < size:
-            raise LogDamaged(self.volume.path(name), found, "the file is truncated")
+            raise Unreadable(self.volume.path(name), found, "the file is truncated")

@@ -13,7 +13,7 @@ from librt.strings import read_u32_le
 
 from respkv.buffers import concatenate
 from respkv.log.damage import LogDamaged
-from respkv.storage.damage import DERIVED, RecordDamaged, RecordLost
+from respkv.storage.damage import DERIVED, RecordDamaged, RecordLost, RecordUnreadable, Unreadable
 from respkv.storage.records import (
     BLOCK_BYTES,
     RANGE_BYTES_MAX,
@@ -133,7 +133,8 @@ class Table:
         """Return the body of a position's record.
 
         Raises:
-            RecordDamaged: it cannot be read. That is a `RecordLost` if the store goes on without it.
+            RecordDamaged: it cannot be read. The store stays in use after a `RecordLost` or a
+                `RecordUnreadable`.
         """
         return self._read(position, True).data
 
@@ -447,12 +448,12 @@ class Table:
             self.file_at(address).read(address)
         except RecordDamaged as error:
             self.accepts_loss(position, error.damage)
-        except OSError:
-            pass
 
     def accepts_loss(self, position: int, damage: LogDamaged) -> bool:
         """Return whether damage costs only the key at a position; if so, it is noted as lost."""
         accepts = self.file_at(self.address(position)).file_set.accepts_loss
+        if isinstance(damage, Unreadable):
+            return False
         if accepts is None or self.is_vital or not accepts(damage):
             return False
         self.note_loss(position, damage)
@@ -461,10 +462,21 @@ class Table:
     def _failure(self, position: int, error: RecordDamaged) -> RecordDamaged:
         if self.accepts_loss(position, error.damage):
             return self._loss_at(position)
-        on_damage = self.file_at(self.address(position)).file_set.on_damage
-        if on_damage is not None:
-            on_damage(error.damage)
+        file = self.file_at(self.address(position))
+        survives = file.file_set.survives_read_error
+        # A newer record is rebuilt from the log instead, before a checkpoint truncates that.
+        may_pass = isinstance(error.damage, Unreadable) and error.damage.offset < file.synced
+        if self.is_vital:
+            self.records.vital_damage = error.damage
+        elif may_pass and survives is not None and survives():
+            return RecordUnreadable(error.damage)
+        self._report(file, error.damage)
         return RecordDamaged(error.damage)
+
+    def _report(self, file: RecordFile, damage: LogDamaged) -> None:
+        on_damage = file.file_set.on_damage
+        if on_damage is not None:
+            on_damage(damage)
 
     def _loss_at(self, position: int) -> RecordLost:
         damage, key = self.lost[self.address(position)]
@@ -513,12 +525,25 @@ class Table:
                 cost_max -= 1_024 + size_at(address)
         return end, found
 
-    def rewrite(self, positions: list[int]) -> None:
-        """Copy the records of some positions to the newest file. A lost one stays where it is."""
+    def rewrite(self, positions: list[int], kept: set[RecordFile]) -> None:
+        """Copy the records of some positions to the newest file. A lost one stays where it is.
+
+        A file with an unreadable record is added to `kept`, and its other records stay too.
+        """
         for position in positions:
+            address = int(self.address(position))
+            file = self.file_at(address)
+            if (kept and file in kept) or (self.lost and address in self.lost):
+                continue
             try:
-                body = self.read(position)
-            except RecordLost:
+                body = file.read(address)
+            except RecordDamaged as error:
+                if isinstance(error.damage, Unreadable) and not file.is_condemned:
+                    file.is_postponed = True
+                    kept.add(file)
+                elif not self.accepts_loss(position, error.damage):
+                    self._report(file, error.damage)
+                    raise
                 continue
             self._set_address(position, self.records.append(body))
 

@@ -1,6 +1,7 @@
 """A directory with the engine's files: their descriptors, and when each may be deleted."""
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -9,6 +10,7 @@ from respkv.log.files import File, FileSystem, join
 from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, original_names
 from respkv.steps import Work
 from respkv.storage.damage import NO_DESCRIPTOR_ERRNOS
+from respkv.system import system
 
 RECORDS: Final = "records"
 INDEX: Final = "index"
@@ -45,6 +47,7 @@ class Volume:
         self.loaded_bytes = 0  # see `RecordFile.loaded`
         self.loss_changes = 0  # counts the changes of `Table.lost`, and the writes that met one
         self.masked: dict[str, LogDamaged] = {}  # by file: the damage that its mirror has hidden
+        self.on_read_error: Callable[[], None] | None = None
         self._open: dict[str, File] = {}
 
     def path(self, name: str) -> str:
@@ -68,6 +71,11 @@ class Volume:
             if not self.reads_ahead:
                 self.fs.advise_random(file)
         return file
+
+    def note_read_error(self) -> None:
+        """Report that a read of a record file has failed, on any thread."""
+        if self.on_read_error is not None:
+            self.on_read_error()
 
     def forget_fetched(self) -> None:
         """Drop what probes have read for commands that did not need it."""
@@ -114,6 +122,8 @@ class FileSet:
         self.on_damage: Callable[[LogDamaged], None] | None = None  # called before a read raises
         # Asked first: whether the damage should cost only its key, and raise `RecordLost`.
         self.accepts_loss: Callable[[LogDamaged], bool] | None = None
+        # Whether a read that fails now may simply raise `RecordUnreadable`.
+        self.survives_read_error: Callable[[], bool] | None = None
         self._holds: dict[str, int] = {}
         self._manifests: dict[str, list[str]] = {}
 
@@ -183,6 +193,13 @@ class FileSet:
             name = self.obsolete.pop()
             self.volume.close(name)
             yield partial(self.volume.remove, name)
+
+
+def drop_cached_pages(file: File) -> None:
+    """Let the next read of a file come from the device, where the system allows that."""
+    if file.fd >= 0:
+        with suppress(OSError):
+            system.drop_page_cache(file.fd)
 
 
 def copies_of(name: str) -> list[str]:

@@ -13,7 +13,6 @@ from tests.planted_bugs import (
     health,
     log,
     membership,
-    memory,
     reads,
     replica,
     retries,
@@ -21,6 +20,7 @@ from tests.planted_bugs import (
     search,
     security,
     settings,
+    storage,
 )
 
 BUGS = [
@@ -35,7 +35,7 @@ BUGS = [
     *expiry.BUGS,
     *health.BUGS,
     *security.BUGS,
-    *memory.BUGS,
+    *storage.BUGS,
     *backup.BUGS,
     *settings.BUGS,
     *retries.BUGS,

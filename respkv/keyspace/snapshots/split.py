@@ -57,6 +57,8 @@ def copy_keys(keyspace: Keyspace, count: int) -> None:
         return
     try:
         halves.step(touched, count)
+        for records in halves.records():
+            records.check_vital()
     except RecordDamaged as error:  # the child's files report to no replica yet
         if store is not None and store.file_set.on_damage is not None:
             store.file_set.on_damage(error.damage)

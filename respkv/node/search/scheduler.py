@@ -57,6 +57,8 @@ class SearchScheduler:
         self._is_overdue = False  # nor retried
 
     def tick(self) -> None:
+        if self.indexing.indexer and self.indexing.indexer.follows(self._node.replica.keyspace):
+            self.indexing.indexer.tick()
         if self.indexing.indexer or not (self._node.in_cluster_mode or self._node.loading):
             self.indexing.start()
         if self._waiting or self._node.throttles_indexed:  # also if the last index has gone

@@ -12,6 +12,7 @@ from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
 from respkv.errors import (
     CommandError,
     DataDamaged,
+    DataUnreadable,
     Discarded,
     InvariantViolation,
     LogTimeBehind,
@@ -27,7 +28,7 @@ from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
-from respkv.storage.damage import RecordDamaged, RecordLost
+from respkv.storage.damage import RecordDamaged, RecordLost, RecordUnreadable
 from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
@@ -70,6 +71,8 @@ def error_reply(
         if keyspace is not None and keyspace.context.applying:
             spread_loss(keyspace, argv)
         return lost_error(error.with_traceback(None))
+    if isinstance(error, RecordUnreadable):  # never raised while a logged command runs
+        return DataUnreadable()
     if isinstance(error, _RERAISED):
         try:
             raise error

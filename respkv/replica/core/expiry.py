@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from respkv.replica.core.base import ReplicaBase, internal_command
-from respkv.replica.prefetch import CommandProbe, PrefetchWait
+from respkv.replica.prefetch import CommandProbe, PrefetchWait, read_swept
 from respkv.replica.runtime import Runtime
 from respkv.semantics import PROMPT_EXPIRY_SEMANTICS
 
@@ -57,6 +57,8 @@ class Expirer:
             self._wait.begin(probe, retry)
         if self._wait.is_waiting:
             return
+        if replica.runtime.storage.read_error_ticks:
+            read_swept(keyspace, SWEEP_KEYS, now_ms)
         keys = [(db, keyspace.databases[db].key_at(position)) for db, position in due]
         named = [(db, key) for db, key in keys if key is not None]
         needs_sweep = has_past_window or has_fields or keyspace.requests.has_expired(now_ms)

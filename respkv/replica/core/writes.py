@@ -41,6 +41,7 @@ from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.reads import ReadPath
 from respkv.replica.node_storage import AMPLE
+from respkv.replica.prefetch import refusal_for_read_error
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
@@ -251,6 +252,10 @@ class WritePath(ReadPath):
                 loss = refusal_for_loss(database, command, argv, replaced.setdefault(db, set()))
                 if loss is not None:
                     return loss
+            if self._storage.read_error_ticks and (
+                loss := refusal_for_read_error(self.keyspace, db, argv)
+            ):
+                return loss
         return None
 
     def _disk_bytes(self, calls: list[Call]) -> int:

@@ -187,7 +187,7 @@ class Checkpointer:
         self._served_reasons = reasons
         is_cheap = self.keeps_snapshots or self._digests.are_cheap
         takes_digest = follows or is_cheap or (Reason.DIGEST in reasons and replica.leads)
-        if keyspace.has_lost_values():
+        if keyspace.has_lost_values() or self._saved.has_unreadable_record:
             takes_digest = False  # it would fail
         if Reason.REWRITE in reasons:
             rewrite_files(keyspace)

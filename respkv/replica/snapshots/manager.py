@@ -372,10 +372,11 @@ class SnapshotManager:
     def _storing(self, receiver: IncomingSnapshot) -> Work[None]:
         try:
             yield from receiver.writing()
-        except OSError as error:
-            if not is_shortage(error):
+        except (LogDamaged, OSError) as error:
+            if isinstance(error, OSError) and not is_shortage(error):
                 raise
-            why = "not enough disk space" if is_disk_full(error) else error
+            is_full = isinstance(error, OSError) and is_disk_full(error)
+            why = "not enough disk space" if is_full else error
             logger.error("cannot receive a snapshot of partition %d: %s", self.partition, why)
             self._abandon_receiver()
             self._receive_after_ms = self.replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS

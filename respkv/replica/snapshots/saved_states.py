@@ -27,7 +27,7 @@ from respkv.replica.snapshots.export import DAMAGED, exporting
 from respkv.replica.snapshots.hooks import ChildExport
 from respkv.replica.snapshots.job import Job
 from respkv.steps import PAUSED, Steps, Work
-from respkv.storage.damage import RecordDamaged, is_shortage
+from respkv.storage.damage import RecordDamaged, blames_file, is_shortage
 from respkv.storage.manifest import read_manifest
 from respkv.storage.volume import FileSet
 
@@ -48,8 +48,11 @@ def loading_state(backing: Backing, state: SnapshotName, databases: int) -> Step
     if not state.index:
         return Keyspace(databases, backing)
     if state.checkpoint in original_names(fs, directory):
-        return (yield from opening_checkpoint(backing, state.checkpoint))
-    return (yield from load_state_incrementally(snapshot_chunks(backing, state), backing))
+        keyspace = yield from opening_checkpoint(backing, state.checkpoint)
+    else:
+        keyspace = yield from load_state_incrementally(snapshot_chunks(backing, state), backing)
+    backing.store.records.check_vital()
+    return keyspace
 
 
 def snapshot_chunks(backing: Backing, state: SnapshotName) -> Iterator[bytes]:
@@ -61,6 +64,7 @@ def snapshot_chunks(backing: Backing, state: SnapshotName) -> Iterator[bytes]:
             why = f"No space left to load {state.name}, which needs about its own size again"
             raise volume.failure or OSError(errno.ENOSPC, why, volume.directory)
         yield chunk
+        records.check_vital()
 
 
 class SavedStates:
@@ -80,6 +84,7 @@ class SavedStates:
         self.file_set = file_set
         self.is_closed = False
         self.is_suspect = False  # a reader has met damage, which the scrubber will locate
+        self.has_unreadable_record = False  # an export would fail, and no rebuild would help
         self.job = Job(runtime)
         self.snapshot_used_ms: int | None = runtime.monotonic_ms()  # None: there is no such file
         self._runtime = runtime
@@ -134,7 +139,13 @@ class SavedStates:
                 self.file_set.remove_manifest(state.checkpoint)
 
     def remove_snapshot(self, state: SnapshotName) -> None:
-        """Free the name of a snapshot file now, and its space on a thread."""
+        """Free the name of a snapshot file now, and its space on a thread.
+
+        That of the base stays unless the directory has its checkpoint, even if it is damaged.
+        """
+        names = original_names(self._volume.fs, self._volume.directory)
+        if state.name == self.base.name and state.checkpoint not in names:
+            return
         obsolete = f"{state.name}.old.new"
         self._volume.fs.rename(self._volume.path(state.name), self._volume.path(obsolete))
         self.file_set.obsolete.append(obsolete)
@@ -190,7 +201,8 @@ class SavedStates:
         except (LogDamaged, RecordDamaged) as error:
             damage = error if isinstance(error, LogDamaged) else error.damage
             logger.error("snapshot of partition %d failed: %s", state.partition, damage.description)
-            self._digest, self.is_suspect = "", True
+            self._digest = ""
+            self.is_suspect |= blames_file(damage)
         except OSError as error:
             if not is_shortage(error):
                 raise

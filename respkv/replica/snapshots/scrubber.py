@@ -15,7 +15,15 @@ from respkv.replica.snapshots.saved_states import SavedStates
 from respkv.steps import PAUSED, Work
 from respkv.storage.chunk_files import verifying
 from respkv.storage.compaction import scrubbing
-from respkv.storage.damage import RecordDamaged, RecordLost, damage_in, is_shortage
+from respkv.storage.damage import (
+    RecordDamaged,
+    RecordLost,
+    RecordUnreadable,
+    Unreadable,
+    blames_file,
+    damage_in,
+    is_shortage,
+)
 from respkv.storage.table import Table
 from respkv.storage.volume import copies_of
 
@@ -171,7 +179,7 @@ class Scrubber:
             if self._lost is not None:
                 break
         if self._lost is None:
-            self.damage = None
+            self.damage, self._saved.has_unreadable_record = None, False
             self._check_record_files()
         elif (yield from self._recovery.preparing_rebuild(self._lost)):
             self._recovery.begin(self._lost)
@@ -186,8 +194,12 @@ class Scrubber:
         try:
             yield from map(len, read_snapshot(volume.fs, volume.directory, state.name))
         except (LogDamaged, OSError) as error:
-            self._rewrite(damage_in(error, volume.path(state.name)))
-            if saved.has_checkpoint(state) and saved.has_snapshot(state):
+            damage = damage_in(error, volume.path(state.name))
+            self._rewrite(damage)
+            if blames_file(damage) and saved.has_checkpoint(state) and saved.has_snapshot(state):
+                if isinstance(damage, Unreadable):  # it may be the only intact copy
+                    saved.export(state, True, lambda _: None)
+                    return
                 saved.remove_snapshot(state)
                 if self._checkpointer.keeps_snapshots:
                     saved.export(state, True, lambda _: None)
@@ -199,14 +211,19 @@ class Scrubber:
                 try:
                     table.read(position)
                 except RecordDamaged as error:
+                    if not blames_file(error.damage):
+                        return
                     if rewrite_record(self._replica.keyspace, table, position):
                         self._rewrite(error.damage)
                     elif not isinstance(error, RecordLost):
                         self._lost = self._lost or error.damage
+                        self._saved.has_unreadable_record |= isinstance(error, RecordUnreadable)
         finally:
             self._recovery.is_scrubbing = False
 
     def _rewrite(self, damage: LogDamaged) -> None:
+        if not blames_file(damage):
+            return
         self._checkpointer.request(Reason.REWRITE)
         if damage.file not in self._rewritten:
             self._rewritten.add(damage.file)

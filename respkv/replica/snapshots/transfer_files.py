@@ -5,10 +5,11 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
-from respkv.log.snapshot import SnapshotFile, SnapshotName
+from respkv.log.snapshot import SnapshotFile, SnapshotName, read_snapshot_chunks, read_snapshot_head
 from respkv.replica.protocol.snapshot_transfer import CHUNK_BYTES, SnapshotChunk
 from respkv.replica.runtime import Runtime
 from respkv.steps import Work
+from respkv.storage.damage import damage_in
 from respkv.storage.volume import FileSet
 
 WINDOW_BYTES: Final = 8 * CHUNK_BYTES  # small syncs never delay the WAL's syncs for long
@@ -90,9 +91,21 @@ class IncomingSnapshot:
         return is_due and bool(self._unwritten)
 
     def writing(self) -> Work[None]:
-        """Write and sync what was added. After an OSError, the file must be abandoned."""
+        """Write and sync what was added. After an error, the file must be abandoned.
+
+        Raises:
+            LogDamaged: the complete file would replace an own one, and cannot be verified.
+        """
         yield self._write
         self._unwritten, self._written = [], self.offset
+        fs, path = self._volume.fs, self._volume.path(self._name)
+        if self.offset >= self._size and self.state.name in fs.names(self._volume.directory):
+            try:
+                with closing(fs.open(path)) as file:
+                    read_snapshot_head(file.read_at, path)
+                    yield from map(len, read_snapshot_chunks(file.read_at, path))
+            except OSError as error:
+                raise damage_in(error, path) from None
 
     def finish(self) -> None:
         """Rename the complete file into place; the caller syncs the directory."""

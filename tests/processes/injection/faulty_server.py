@@ -3,10 +3,10 @@
 python -m tests.processes.injection.faulty_server [--lossy [--without-fdatasync] | --quick-syncs]
     OPTIONS OF respkv server
 
-At any time the disk can be full (`full_disk`) or slow (`slow_disk`, `slow_reads`), its syncs can fail
-(`failing_fsync`), and the clock can be wrong (`wrong_clock`). With `--lossy`, the disk loses
-unsynced data (`lossy_filesystem`). With `--quick-syncs`, syncs take no time, so that the server
-always syncs inline.
+At any time the disk can be full (`full_disk`) or slow (`slow_disk`, `slow_reads`), its syncs and reads
+can fail (`failing_fsync`, `failing_reads`), and the clock can be wrong (`wrong_clock`). With `--lossy`,
+the disk loses unsynced data (`lossy_filesystem`). With `--quick-syncs`, syncs take no time, so that the
+server always syncs inline.
 """
 
 import glob
@@ -21,6 +21,7 @@ from respkv.config import Config
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.serve import serve
 from tests.processes.injection.failing_fsync import failing
+from tests.processes.injection.failing_reads import fail_reads
 from tests.processes.injection.full_disk import full_flag
 from tests.processes.injection.lossy_filesystem import LossyFile, LossyFileSystem, apply_journal
 from tests.processes.injection.slow_disk import SlowDisk
@@ -64,6 +65,7 @@ def main(arguments: list[str]) -> int:
         below = lossy(directory) if is_lossy else RealFileSystem()
         disk = SlowDisk(below, full_flag(directory).exists)
         stall_reads(disk, directory)
+        fail_reads(disk, directory)
         serve(config, disk, failing(datasync, directory), prepare=prepare)
 
     return server(arguments, serve_with_faults)

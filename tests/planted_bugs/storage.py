@@ -123,4 +123,15 @@ BUGS = [
         "storage/checkpoint.py",
         [("store.file_set.release(self._created)", "pass")],
     ),
+    PlantedBug(
+        "storage: a read error counts as damage",
+        "storage/records.py",
+        [
+            (
+                "        raise RecordDamaged(failure)\n",
+                "        raise self._damaged(offset, failure.why)\n",
+            )
+        ],
+        test="tests/node/test_read_errors.py::test_a_replay_gives_up_nothing_that_it_cannot_read",
+    ),
 ]
