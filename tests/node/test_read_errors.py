@@ -8,7 +8,7 @@ import pytest
 from respkv.keyspace.cache.value_records import ATTACHED_BYTES
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+from tests.harness.wait import wait_until
 from tests.processes.injection.failing_reads import unreadable_flag
 
 pytestmark = pytest.mark.system
@@ -39,7 +39,8 @@ def assert_start_fails(server: ServerProcess, text: bytes, prefix: str) -> None:
     before = set(server.directory.iterdir())
     unreadable_flag(server.directory).write_bytes(text)
     server.launch()
-    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
+    wait_until(lambda: not server.is_running or server.ask(b"PING") == b"+PONG\r\n")
+    assert server.process.poll() == 1
     last = server.log_text().splitlines()[-1]
     assert f"{server.directory}/{prefix}" in last
     assert "start the server again" in last
