@@ -47,8 +47,8 @@ BUGS = [
     ),
     PlantedBug(
         "PONG before the log is applied",
-        "node/process.py",
-        [("        await cluster.health.replay()\n", "")],
+        "node/life_cycle.py",
+        [("            yield from cluster.health.replaying()\n", "")],
         test="tests/cli/test_health.py::"
         "test_a_restarted_member_answers_ping_only_once_it_has_applied_its_log",
     ),

@@ -2,6 +2,8 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
+POISON = "replica/apply/poison_entries.py"
+
 BUGS = [
     PlantedBug(
         "forwarded batch accepted twice",
@@ -71,21 +73,6 @@ BUGS = [
         [("context.index, context.position))", "context.index, 0))")],
     ),
     PlantedBug(
-        "poison entry skipped on some replicas only",
-        "replica/apply/poison_entries.py",
-        [
-            (
-                "            self.skipped.add(index)\n",
-                """\
-            self.skipped.add(index)
-            if index != self.halted_before:
-                return entry
-""",
-            )
-        ],
-        share="fatal",
-    ),
-    PlantedBug(
         "appended batch is proposed again",
         "replica/replica.py",
         [
@@ -114,5 +101,117 @@ BUGS = [
                 "",
             )
         ],
+    ),
+    PlantedBug(
+        "recovery: poison entry skipped on some replicas only",
+        POISON,
+        [
+            (
+                "            return entry.without_payload()\n",
+                "            return entry if self.marks[CRASHES] < 2 else entry.without_payload()\n",
+            )
+        ],
+        share="fatal",
+    ),
+    PlantedBug(
+        "recovery: replay does not pause",
+        "replica/replica.py",
+        [("APPLY_MS: Final = 10 ", "APPLY_MS: Final = 1 << 60 ")],
+        elsewhere=("clock.py", "return self.used_ms() >= self._length_ms", "return False"),
+    ),
+    PlantedBug(
+        "recovery: a script's effects are replayed without a pause",
+        "replica/apply/replay.py",
+        [("transaction.time_slice = self._time_slice", "pass")],
+        test="tests/node/recovery/test_replay.py::test_a_replay_pauses_between_slow_commands",
+    ),
+    PlantedBug(
+        "recovery: a paused entry is readable",
+        "replica/core/base.py",
+        [
+            (
+                "return self.state.value != COMMITTED",
+                "return self.state.value != COMMITTED and not self.state.replay",
+            )
+        ],
+    ),
+    PlantedBug(
+        "recovery: a reboot counts as proof that nothing was answered",
+        POISON,
+        [
+            (
+                "self._stuck_on > self.marks[PASSED]",
+                "(self._stuck_on > self.marks[PASSED] or self.needs_bound)",
+            )
+        ],
+        share="fatal",
+    ),
+    PlantedBug(
+        "recovery: the own log bounds what was answered",
+        POISON,
+        [
+            (
+                "if raft.role == LEADER:\n            self._set_bound(raft.last_index)",
+                "if True:\n            self._set_bound(self._recovered_index)",
+            )
+        ],
+        elsewhere=(
+            "replica/replica.py",
+            "        self.log_clock.marks, self._persist_divergence =",
+            "        self.poison.needs_bound and self.poison.find_bound(False)\n"
+            "        self.log_clock.marks, self._persist_divergence =",
+        ),
+        test="tests/node/recovery/test_poison_entries.py::"
+        "test_a_leader_that_answered_before_its_own_sync_does_not_consent_after_a_reboot",
+    ),
+    PlantedBug(
+        "recovery: consent does not survive a reboot",
+        POISON,
+        [
+            (
+                "if index == self.halted_before or raft.open_void_request(index):",
+                "if index == self.halted_before:",
+            )
+        ],
+        test="tests/node/recovery/test_poison_entries.py::"
+        "test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot",
+    ),
+    PlantedBug(
+        "recovery: a failed import is a command's result",
+        "replica/apply/transaction.py",
+        [
+            (
+                "OSError, ImportError, SystemError, InvariantViolation),",
+                "OSError, InvariantViolation),",
+            )
+        ],
+    ),
+    PlantedBug(
+        "recovery: a failed node sends its replies",
+        "node/frontend/connection.py",
+        [(" or self.node.runtime.has_failed", "")],
+        test="tests/node/recovery/test_poison_entries.py::"
+        "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",
+    ),
+    PlantedBug(
+        "recovery: a failed node goes on applying",
+        "node/runtime/node_runtime.py",
+        [("self.has_failed = self.is_closed = True", "self.has_failed = True")],
+    ),
+    PlantedBug(
+        "recovery: a reboot forgets a divergence",
+        "replica/replica.py",
+        [
+            (
+                "        try:\n            self._persist_divergence()",
+                "        try:\n            pass",
+            )
+        ],
+        test="tests/node/recovery/test_divergence.py::test_a_divergence_survives_a_reboot",
+    ),
+    PlantedBug(
+        "recovery: lazy free empties a subtable that a checkpoint still needs",
+        "keyspace/lazyfree.py",
+        [("self._subtables and not self._subtables[-1].pending_count", "self._subtables")],
     ),
 ]

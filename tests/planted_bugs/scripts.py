@@ -6,7 +6,12 @@ BUGS = [
     PlantedBug(
         "script runs again when its entry returns",
         "replica/replica.py",
-        [("elif batch.is_speculative and batch.results is None:", "elif False:")],
+        [
+            (
+                "            if not batch.is_speculative:\n",
+                "            if not (batch.is_speculative and batch.results):\n",
+            )
+        ],
         scenario="returning-entry",
     ),
     PlantedBug(

@@ -57,7 +57,7 @@ BUGS = [
     PlantedBug(
         "permissions rechecked on one replica only",
         "replica/apply/replay.py",
-        [("        handler = checked(handler, principal, keyspace)\n", "")],
+        [("checked(handler, self._principal, keyspace)", "handler")],
         simulation=REVOKING,
     ),
     PlantedBug(

@@ -102,6 +102,7 @@ MUST_HAPPEN = (
     "faults in handlers",
     "crashes aimed at recovery",
     "clean stops",
+    "read errors",
     "blocks zeroed",
     "script messages published",
     "marks read",
@@ -114,6 +115,8 @@ MUST_HAPPEN = (
     "splits replayed",
 )
 FAULTS = (
+    "read errors",
+    "faults in handlers",
     "wiped nodes",
     "kills",
     "power losses",

@@ -59,6 +59,7 @@ class PoisonEntries:
         self._raft = raft
         self._write_marks: Callable[[], None] | None = None
         self._recovered_index = 0
+        self._stuck_on = 0  # also while a wrong state halts the replica earlier
         self._poison_index = 0  # copies of marks, likewise
         self._answered_index = 0
         self._first_read = 0  # the number of this replica's first request for a bound
@@ -75,9 +76,8 @@ class PoisonEntries:
         self._answered_index, self.needs_bound = cells[PASSED], cells[PASSED] == UNBOUNDED
         self._write_marks, self._recovered_index = marks.write, self._raft.last_index
         if cells[CRASHES] >= CRASHES_MAX and self._poison_index > applied_index:
-            self.halt_before(self._poison_index)
-            self.is_stuck = True
-            self._raft.is_willing = self._poison_index > cells[PASSED]
+            self._stuck_on = self._poison_index
+            self.halt_before(0)
             steps = min(cells[CRASHES] - 1, RETRY_STEPS_MAX)
             self.retry_ticks = steps * RETRY_TICKS if marks.follows_crash else RESTART_RETRY_TICKS
             logger.error(
@@ -153,11 +153,19 @@ class PoisonEntries:
     # --- halting -----------------------------------------------------------------------------
 
     def halt_before(self, index: int) -> None:
-        """Halt the state machine before entry `index`; 0 resumes it. That is no consent to a skip."""
+        """Halt before entry `index` because the state is wrong, which is no consent to a skip.
+
+        0 ends that halt, but not one before a poison entry.
+        """
         raft = self._raft
-        self.halted_before = raft.halted_before = index
-        self.is_stuck = raft.is_willing = raft.is_approved = False
-        self.commands, self._approval_ticks = "", 0
+        self.halted_before = raft.halted_before = index or self._stuck_on
+        self.is_stuck = not index and self._stuck_on != 0
+        raft.is_willing = self.is_stuck and self._stuck_on > self.marks[PASSED]
+        self.commands, self._approval_ticks, raft.is_approved = "", 0, False
+
+    def _resume(self) -> None:
+        self._stuck_on = 0
+        self.halt_before(0)
 
     def must_check(self, index: int) -> bool:
         """Return whether `allowed` may do anything but return this entry."""
@@ -174,7 +182,7 @@ class PoisonEntries:
                 return None
             self.skipped[index] = summary_of(entry)
             if self.halted_before == index:  # a halt before a later entry stays in effect
-                self.halt_before(0)
+                self._resume()
             logger.warning(
                 "partition %d: entry %d is skipped: %s", self._partition, index, self.skipped[index]
             )
@@ -190,6 +198,8 @@ class PoisonEntries:
     def moved_to(self, index: int) -> None:
         """Handle a new keyspace at `index`, and resume applying if that covers the halt."""
         self._answered_index = max(self._answered_index, self.marks[APPLIED])
+        if index >= self._stuck_on:
+            self._stuck_on = 0
         if index >= self.halted_before:
             self.halt_before(0)
 
@@ -225,7 +235,7 @@ class PoisonEntries:
             self.retry_ticks = max(self.retry_ticks - 1, 0)
         if not (self.retry_ticks or index in raft.voids or raft.open_void_request(index)):
             logger.warning("partition %d: trying entry %d again", self._partition, index)
-            self.halt_before(0)
+            self._resume()
 
     # --- on a halted leader ------------------------------------------------------------------
 

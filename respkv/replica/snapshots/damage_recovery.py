@@ -68,7 +68,6 @@ class DamageRecovery:
         self._retries = 0  # since reads last worked for a while
         self._failed_ms = 0  # when the state was last given up
         self._retry_ms: int | None = None  # None: no read error keeps the replica waiting
-        self._other_halt = 0  # `halted_before`, apart from the damage
         saved.file_set.survives_read_error = self._survives_read_error
         saved.file_set.on_damage = self._read_failed
         saved.file_set.accepts_loss = self._accepts_loss
@@ -173,14 +172,12 @@ class DamageRecovery:
             replica.state.mark_rebuildable()
             action = "rebuilding it from its other files"
         elif self.has_peers:
-            self._other_halt = replica.poison.halted_before
             replica.poison.halt_before(max(replica.applied_index, 1))
             action = "it is unavailable here until the leader's snapshot is installed"
             if may_pass and not self._saved.is_inherited:
                 self._retry_later()
                 action += ", or the file can be read"
         elif may_pass and self._has_served and self._retries < SOLE_RETRIES_MAX:
-            self._other_halt = replica.poison.halted_before
             self._retry_later()
             action = "reading its files again after a pause"
         else:
@@ -218,7 +215,7 @@ class DamageRecovery:
         if self._is_retry_due():  # a snapshot may have begun to arrive meanwhile
             self._retry_ms = None
             replica.give_up_proposals()
-            replica.poison.halt_before(self._other_halt)
+            replica.poison.halt_before(0)
             replica.raft.may_campaign = False
             replica.state.mark_rebuildable()
 

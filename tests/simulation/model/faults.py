@@ -66,6 +66,7 @@ class Faults:
         self.kills_of_scripts = 400  # per mille of long steps
         self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
         self.saves = (0, 0, 30)[pick(3)]  # BGSAVE
+        self.read_errors = (0, 0, 15)[pick(3)]  # also per hundred replays
         self.clean_stops = (0, 15)[pick(2)]
         self.recovery_crashes = (0, 400)[pick(2)]  # per mille of restarts
         self.failed_writes = (0, 0, 3000)[pick(3)]  # one in this many handlers fails; 0: none
@@ -145,7 +146,8 @@ class Faults:
         network.loss = network.duplication = network.straggling = network.splitting = 0
         for node in self.cluster.nodes.values():
             node.disk.crash_at = -1
-            node.disk.fail_next = node.disk_hangs_until = 0
+            node.disk.fail_next = node.disk_hangs_until = node.reads_fail_until = 0
+            node.update_read_errors()
             node.disk.capacity = 1 << 40
             node.sync_us = (50, 2000)
             node.resume()
@@ -174,6 +176,10 @@ class Faults:
                 node.disk.crash_at = node.disk.operations + world.between(0, 6)
         if world.happens(self.clean_stops) and node.booted:
             node.handle(node.shut_down)
+        if world.happens(self.read_errors):
+            everywhere = list(self.cluster.nodes.values()) if world.happens(200) else [node]
+            for each in everywhere:
+                each.fail_reads(world.between(1, 1500) * MILLISECOND)
         if world.happens(self.pauses):
             self.pause(node, world.between(100, 3000))
         if world.happens(self.cuts):
@@ -232,6 +238,13 @@ class Faults:
             node.disk.crash_at = node.disk.operations + world.between(0, 30)
         else:  # in the replay
             node.later(world.between(0, 40 * MILLISECOND), partial(node.crash, world.happens(500)))
+
+    def replaying(self, node: "SimulatedNode") -> None:
+        """Possibly let reads fail soon after a node has opened a replica."""
+        world = self.world
+        if not self.over and world.happens(10 * self.read_errors):
+            failing = partial(node.fail_reads, world.between(1, 100) * MILLISECOND)
+            node.later(world.between(0, 5 * MILLISECOND), failing)
 
     def _wipe(self) -> None:
         """Wipe one node's disk permanently, once the cluster has bootstrapped."""

@@ -1,5 +1,6 @@
 """A simulated node with hooks for the invariants and for faults at critical moments."""
 
+import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
@@ -22,7 +23,7 @@ from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
-from respkv.storage.damage import RecordDamaged
+from respkv.storage.damage import RecordDamaged, Unreadable
 from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
@@ -74,6 +75,8 @@ class SimulatedNode(Machine):
         self.lost_disk: FaultyDisk | None = None
         self.readmitted = False
         self.has_bit_flips = False
+        self.reads_fail_until = 0
+        self._has_had_read_errors = False
         self.writes_until_failure = 0  # in the entry being applied; 0: none fails
         self._replay_ms = 0  # of the running event
         self.has_dropped_state = False  # to make room for a snapshot; a restart then misses it
@@ -87,6 +90,11 @@ class SimulatedNode(Machine):
     def is_lost(self) -> bool:
         """Whether the node has lost its durable state and has not been readmitted."""
         return self.lost_disk is not None and not self.readmitted
+
+    @property
+    def has_reliable_reads(self) -> bool:
+        """Whether a check may read the node's data without meeting a fault."""
+        return not (self.has_bit_flips or self.disk.read_errno)
 
     # --- start and crash -----------------------------------------------------------------------
 
@@ -106,6 +114,7 @@ class SimulatedNode(Machine):
         self.node.environment.in_cluster = not is_replicated
 
     def _boot(self) -> None:
+        self.update_read_errors()
         self.simulation.faults.booting(self)
         super()._boot()
         if not self.is_standalone:
@@ -205,6 +214,11 @@ class SimulatedNode(Machine):
             self.process.run(call)
         except (PoisonCrash, MemoryError, ImportError):
             self.crash(power_loss=False)
+        except Unreadable as error:
+            if not self._has_had_read_errors:
+                raise Violation(f"node {self.id} has lost a file: {error}") from error
+            self.world.count("stops for read errors")
+            self.crash(power_loss=False)
         except SimulatedCrash:
             self.crash(power_loss=self.world.happens(self.power_losses))
         except (RecordDamaged, FileNotFoundError) as error:  # no fault changes durable data
@@ -225,7 +239,9 @@ class SimulatedNode(Machine):
             self.alive = False
             self.stopped = True
         else:
-            if self.storage.damage_found and not (self.has_bit_flips or self.has_dropped_state):
+            if self.storage.damage_found and not (
+                self.has_bit_flips or self.has_dropped_state or self._has_had_read_errors
+            ):
                 raise Violation(f"node {self.id} finds damage that no fault has caused")
             if self._replay_ms > REPLAY_IN_ONE_TURN_MS_MAX:
                 raise Violation(f"node {self.id} replays for {self._replay_ms} ms without a pause")
@@ -235,6 +251,18 @@ class SimulatedNode(Machine):
                 self.simulation.invariants.check(self)
 
     # --- faults --------------------------------------------------------------------------------
+
+    def fail_reads(self, microseconds: int) -> None:
+        """Let every read of the disk fail for a while, also in later processes."""
+        self.world.count("read errors")
+        self._has_had_read_errors = True
+        self.reads_fail_until = max(self.reads_fail_until, self.world.now + microseconds)
+        self.update_read_errors()
+        self.world.after(microseconds, self.update_read_errors)
+
+    def update_read_errors(self) -> None:
+        """Make the disk agree with `reads_fail_until`."""
+        self.disk.read_errno = errno.EIO * (self.world.now < self.reads_fail_until)
 
     def before_write(self, keyspace: Keyspace) -> None:
         """Let a write be slow, or meet a fault of the machine."""
@@ -290,6 +318,7 @@ class SimulatedNode(Machine):
 
     def replica_opened(self, replica: Replica) -> None:
         """Put a replica under the invariants before it applies its first entry."""
+        self.simulation.faults.replaying(self)
         if self.simulation.faults.with_poison_entries:
             replica.poison.marks = PoisonMarks(replica.poison.marks, self, replica)
         replica.busy_after_ms = self.simulation.faults.busy_after_ms
@@ -304,7 +333,7 @@ class SimulatedNode(Machine):
     def digest_computed(self, partition: int, index: int, digest: str) -> None:
         """Compare the digest of a checkpoint's files with the state of the other replicas."""
         self.world.count("snapshots built")
-        if not self.has_bit_flips:
+        if self.has_reliable_reads:
             check_durable(self, partition, index)
         self.simulation.invariants.state_seen(self, partition, index, bytes.fromhex(digest))
 

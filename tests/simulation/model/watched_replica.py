@@ -96,7 +96,11 @@ class WatchedReplica(Replica):
         self._check_proposal_queue()
         self._check_open_batches()
         # A digest would find flipped bits. Within a wave, the keyspace has later entries too.
-        if entry.index % DIGEST_EVERY == 0 and not (self._host.has_bit_flips or self.state.wave):
+        if (
+            entry.index % DIGEST_EVERY == 0
+            and self._host.has_reliable_reads
+            and not self.state.wave
+        ):
             self._invariants.state_seen(self._host, entry.index, state_digest(self.keyspace))
         return True
 
