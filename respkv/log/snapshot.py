@@ -20,6 +20,7 @@ _HEAD: Final = struct.Struct("<8sIQQI")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 CHECKPOINT_PREFIX: Final = "checkpoint-"
 MIRROR_PREFIX: Final = "mirror-"  # the second copy of a manifest or an index file
+OUTVOTED_PREFIX: Final = "outvoted-"  # a snapshot file that only an operator uses
 INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 _READ_AHEAD_BYTES: Final = 16 << 10
 
@@ -103,7 +104,7 @@ def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes,
     path = join(directory, name)
     file = fs.open(path)
     try:
-        if read_snapshot_head(file.read_at, path) != name:
+        if read_snapshot_head(file.read_at, path) != name.removeprefix(OUTVOTED_PREFIX):
             raise LogDamaged(path, 0, "the snapshot header does not match the file name")
         yield from read_snapshot_chunks(_ReadAhead(file).read_at, path)
     finally:

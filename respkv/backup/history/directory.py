@@ -36,7 +36,13 @@ from respkv.log.records import (
 )
 from respkv.log.recovery import recover
 from respkv.log.segment import SegmentFile, read_damaged_segment, segment_names
-from respkv.log.snapshot import SnapshotName, original_names, read_snapshot, snapshot_name
+from respkv.log.snapshot import (
+    OUTVOTED_PREFIX,
+    SnapshotName,
+    original_names,
+    read_snapshot,
+    snapshot_name,
+)
 from respkv.node.multiraft import cluster_file
 from respkv.steps import Steps
 from respkv.system import system
@@ -59,7 +65,8 @@ class SavedState:
     """A snapshot file or a checkpoint. Its methods raise `LogDamaged` if no key can be read."""
 
     def __init__(self, directory: str, file: str) -> None:
-        self.name = SnapshotName(file)
+        self.name = SnapshotName(file.removeprefix(OUTVOTED_PREFIX))
+        self._file = file
         self._fs = ReadOnlyFileSystem()
         self._directory = directory
         self._first_chunks: list[bytes] = []
@@ -97,7 +104,7 @@ class SavedState:
         return load_state_incrementally(self._snapshot_chunks(), backing)
 
     def _snapshot_chunks(self) -> Iterable[bytes]:
-        return read_snapshot(self._fs, self._directory, self.name.name)
+        return read_snapshot(self._fs, self._directory, self._file)
 
 
 @dataclass
@@ -158,17 +165,19 @@ class DataDirectory:
         self.topology: Topology | None = None  # may lack the newest child
         self._needed: set[str] = set()  # the states after which the log begins
         self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
+        prefixes: tuple[str, ...] = STATE_PREFIXES
         if os.path.isdir(path):
             self._lock(resources)
             names = original_names(self.fs, self.path)
             self._inspect(names)
         elif os.path.exists(path):
             self.path, names = os.path.dirname(path) or ".", [os.path.basename(path)]
+            prefixes += (OUTVOTED_PREFIX,)
         else:
             raise BackupError(f"{path} does not exist; give a node's data directory (its --dir)")
         self._states: list[SavedState] = []
         for name in sorted(names):
-            if name.startswith(STATE_PREFIXES):
+            if name.startswith(prefixes):
                 with suppress(ValueError):  # an unfinished file, or a foreign one
                     self._states.append(SavedState(self.path, name))
         if not (self.has_log or self._states):

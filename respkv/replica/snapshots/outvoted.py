@@ -4,12 +4,11 @@ import logging
 from functools import partial
 from typing import Final
 
-from respkv.log.snapshot import SNAPSHOT_PREFIX, SnapshotName
+from respkv.log.snapshot import OUTVOTED_PREFIX, SNAPSHOT_PREFIX, SnapshotName
 from respkv.replica.snapshots.saved_states import SavedStates
 
 logger = logging.getLogger("respkv")
 
-PREFIX: Final = "outvoted-"
 FREE_SIZES: Final = 4  # the disk must have room for this file, and for the leader's snapshot
 
 
@@ -43,11 +42,11 @@ class OutvotedState:
     def _exported(self, state: SnapshotName, digest: str) -> None:
         self._is_exporting, volume = False, self._volume
         if digest:
-            volume.fs.rename(volume.path(state.name), volume.path(PREFIX + state.name))
+            volume.fs.rename(volume.path(state.name), volume.path(OUTVOTED_PREFIX + state.name))
             volume.fs.sync_directory(volume.directory)
-            self._name = PREFIX + state.name
+            self._name = OUTVOTED_PREFIX + state.name
 
     def _find(self) -> str:
-        start = f"{PREFIX}{SNAPSHOT_PREFIX}{self._saved.base.partition}-"
+        start = f"{OUTVOTED_PREFIX}{SNAPSHOT_PREFIX}{self._saved.base.partition}-"
         names = self._volume.fs.names(self._volume.directory)
         return next((name for name in names if name.startswith(start)), "")

@@ -12,7 +12,10 @@ from respkv.log.snapshot import SnapshotName
 from respkv.steps import complete, finish
 from respkv.storage.volume import FileSet, Volume
 from respkv.wire.run import encode_command
+from tests.backup.tools import restore_into
+from tests.harness.client import InlineClient
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
+from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -45,6 +48,12 @@ def test_a_diverged_replica_installs_the_leaders_state(tmp_path: Path) -> None:
         for node in local_cluster.nodes[:2]:
             assert DIFFERS not in node.log_text()
         assert local_cluster.at_leader(b"GET", key) == b"right"
+
+        [kept] = victim.directory.glob("outvoted-snapshot-*")
+        with ServerProcess(tmp_path / "restored") as restored:
+            restore_into(restored, "--from-dir", kept)
+            with InlineClient(restored) as client:
+                assert client(f"GET {key.decode()}") == b"wrong"
 
 
 def read_at_follower(node: LocalNode, key: bytes) -> object:

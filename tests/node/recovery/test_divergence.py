@@ -49,7 +49,7 @@ def test_the_outvoted_state_is_kept_until_an_operator_deletes_it():
         disk = wrong.machine.disk
         [name] = [each for each in disk.names(DIRECTORY) if each.startswith("outvoted-")]
         assert name in alarms(wrong)["state_outvoted"]
-        disk.rename(f"{DIRECTORY}/{name}", f"copy/{name.removeprefix('outvoted-')}")
-        kept = load_state(read_snapshot(disk, "copy", name.removeprefix("outvoted-")))
+        disk.rename(f"{DIRECTORY}/{name}", f"copy/{name}")
+        kept = load_state(read_snapshot(disk, "copy", name))
         assert kept.lookup(b"order") == b"cancelled"
         wait_until(lambda: not alarms(wrong))
