@@ -98,6 +98,9 @@ class OneVoter(Clock):
         """Never interrupt a script."""
         return False
 
+    def set_watchdog(self, factor: int) -> None:
+        """Do nothing: there is no watchdog."""
+
     def run_steps(self, steps: Steps[None]) -> None:
         """Run all steps without yielding."""
         finish(steps)

@@ -162,7 +162,7 @@ def test_flushall_does_not_wait_for_a_frozen_leader() -> None:
         reply, seconds = timed(cluster, asked, "FLUSHALL")
         assert reply == "closed"  # the frozen node may have run its part
         assert seconds < 2
-        cluster.advance(1)
+        cluster.advance(2)  # the elections end, even after split votes
         reply, seconds = timed(cluster, asked, "FLUSHALL")
         assert reply == b"OK"
         assert seconds < 0.2

@@ -29,7 +29,7 @@ def restart(*nodes: SimulatedNode, **options: str | None) -> None:
         node.machine.options = {name: text for name, text in changed.items() if text is not None}
     for node in nodes:
         node.launch()
-    wait_until(lambda: all(node.machine.booted for node in nodes))
+    wait_until(lambda: all(each.machine.booted and not each.machine.node.loading for each in nodes))
 
 
 def replace(cluster: SimulatedCluster, node: SimulatedNode, password: str = "") -> None:

@@ -59,6 +59,7 @@ def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
         leader.kill()
         cluster.advance(1)
         del lagging.machine.receive
+        lagging.machine.member.view.reclaims_leadership = True  # or the cluster may never settle
         cluster.start(unsaved)
         assert cluster.at_leader(b"INCR", UPPER) == 3
         assert cluster.at_leader(b"INCR", LOWER) == 2

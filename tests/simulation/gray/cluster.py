@@ -58,7 +58,9 @@ class GrayNode(SimulatedNode):
 
     @property
     def readiness(self) -> str:
-        """The value of `not_ready` in INFO, or "ready"."""
+        """The value of `not_ready` in INFO, or "ready", or "down"."""
+        if not self.alive:
+            return "down"
         return self.node.readiness.reason(not self.booted) or "ready"
 
     def reaches(self, other: SimulatedNode) -> bool:
