@@ -134,6 +134,7 @@ BUGS = [
                 "return self.state.value != COMMITTED and not self.state.replay",
             )
         ],
+        test="tests/node/recovery/test_replay.py::test_no_read_sees_a_part_of_a_paused_entry",
     ),
     PlantedBug(
         "recovery: a reboot counts as proof that nothing was answered",

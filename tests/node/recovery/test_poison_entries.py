@@ -173,8 +173,19 @@ def test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot():
                 if not node.is_running:
                     node.launch()
             cluster.advance(0.001)
-        node, faults.short = promised[0], []
+        node = promised[0]
+        [other] = [
+            each
+            for each in cluster.nodes
+            if each is not node and each.machine.node.replica.raft.role == 0
+        ]
+        cluster.cut(other)  # the request stays open
         faults.reboot(node)
+        faults.short = [each for each in cluster.nodes if each is not node]
+        faults.supervise(0.8)
+        assert node.machine.node.replica.keyspace.lookup(b"balance") is None
+        cluster.heal(settle=False)
+        faults.short = []
         faults.supervise(15)
         assert len(balances(cluster)) == 1
         assert "installed the leader's snapshot" not in node.log_text()
