@@ -198,6 +198,8 @@ BUGS = [
         "recovery: a failed node goes on applying",
         "node/runtime/node_runtime.py",
         [("self.has_failed = self.is_closed = True", "self.has_failed = True")],
+        test="tests/node/recovery/test_poison_entries.py::"
+        "test_a_failed_node_applies_nothing_while_it_winds_down",
     ),
     PlantedBug(
         "recovery: a reboot forgets a divergence",
@@ -211,8 +213,13 @@ BUGS = [
         test="tests/node/recovery/test_divergence.py::test_a_divergence_survives_a_reboot",
     ),
     PlantedBug(
-        "recovery: lazy free empties a subtable that a checkpoint still needs",
-        "keyspace/lazyfree.py",
-        [("self._subtables and not self._subtables[-1].pending_count", "self._subtables")],
+        "recovery: lazy free empties a value that is in use",
+        "keyspace/paging.py",
+        [
+            (
+                "if not value.is_paged():\n            lazy_free.add_value(value)",
+                "if not other.is_paged():\n            lazy_free.add_value(other)",
+            )
+        ],
     ),
 ]

@@ -191,6 +191,20 @@ def test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot():
         assert "installed the leader's snapshot" not in node.log_text()
 
 
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_a_failed_node_applies_nothing_while_it_winds_down(seed):
+    with faulty(SimulatedReplicatedCluster, seed=seed) as (cluster, faults):
+        leader, (node, _) = cluster.leader(), cluster.followers()
+        faults.short = [node]
+        clients = [leader.raw_client() for _ in range(10)]
+        for client, value in zip(clients, ["hungry", *["later"] * 9], strict=True):
+            client.send("SET", "seen", value)
+            cluster.advance(0.002)
+        wait_until(lambda: not node.is_running)
+        assert faults.failures == 1
+        assert node.machine.node.replica.keyspace.lookup(b"seen") is None
+
+
 def test_the_marks_of_release_0_5_prove_nothing():
     with faulty(SimulatedServer) as (cluster, faults):
         node = cluster.leader()

@@ -73,6 +73,7 @@ class Faults:
         self.slow_writes = 0 if calm else (0, 500)[pick(2)]  # per mille
         self.limits = Limits()
         self.limits.retry_ticks, self.limits.replay_ms = 8, 3_000
+        self.limits.freed_at_once = 0
         if pick(2) and not calm:
             self.limits.attached_elements = 4
             self.limits.saves_pages = self.world.seed % 11 > 3

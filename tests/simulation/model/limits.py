@@ -4,6 +4,7 @@ import sys
 
 from respkv.cluster import topology
 from respkv.consensus import raft
+from respkv.keyspace import lazyfree
 from respkv.keyspace.cache import value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.keyspace.snapshots import unsaved
@@ -19,6 +20,7 @@ SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
 ENTRY_BYTES = writes.ENTRY_BYTES_MAX
 READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
+FREED_AT_ONCE = lazyfree.ELEMENTS_AT_ONCE
 SPLIT_KEYS = leader.STEP_KEYS
 PAGES_SEMANTICS = checkpointer.PAGES_SEMANTICS
 RETRY_TICKS = poison_entries.RETRY_TICKS
@@ -33,6 +35,7 @@ class Limits:
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
         self.attached_elements = ATTACHED_ELEMENTS
+        self.freed_at_once = FREED_AT_ONCE  # larger collections are freed lazily
         self.saves_pages = True  # False: collections are saved whole, as before `cluster upgrade`
         self.partitions = PARTITIONS_MAX
         self.split_keys = SPLIT_KEYS
@@ -47,6 +50,7 @@ class Limits:
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
+        vars(lazyfree)["ELEMENTS_AT_ONCE"] = self.freed_at_once
         for module in (checkpointer, unsaved):
             vars(module)["PAGES_SEMANTICS"] = PAGES_SEMANTICS if self.saves_pages else sys.maxsize
         vars(poison_entries)["RETRY_TICKS"] = self.retry_ticks
