@@ -279,7 +279,7 @@ _OPTIONS: Final = (
         parsers.size(),
         True,
         "size limit of the write-ahead log; writes are throttled at half of it and stop at the "
-        "limit",
+        "limit; less than 48mb counts as 48mb",
     ),
     Option(
         "backup-keep-bytes",

@@ -31,7 +31,7 @@ from respkv.consensus.progress import WILLING, Progress
 from respkv.consensus.rate_limiter import RateLimiter
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
-from respkv.entry import COMMANDS, CONFIGURATION, NOOP, VOID, Entry
+from respkv.entry import COMMANDS, CONFIGURATION, FORWARDED, NOOP, VOID, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation, NotLeader, NotReady
 from respkv.semantics import COMMIT_NOTICE_SEMANTICS, SEMANTICS
 
@@ -47,6 +47,7 @@ BY_REQUEST: Final = 2  # requested by the caller, without a pre-vote
 CAUGHT_UP_ENTRIES: Final = 64  # a learner at most this many entries behind counts as caught up
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
+PADDING_ENTRIES_MAX: Final = 1024  # per call of `pad`
 UNLIMITED: Final = 1 << 60
 
 
@@ -107,6 +108,7 @@ class Raft:
         self.may_lead = True  # False: this node is shutting down and must not become leader
         self.may_campaign = True  # False while the state machine is being replaced
         self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
+        self._wanted_snapshot = 0  # the lowest index of one that helps; see `ask_for_snapshot`
         # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
         # Likewise, the last request for consent to such a skip.
@@ -392,13 +394,30 @@ class Raft:
         if self.leader_id:
             self._reply_heartbeat(self.leader_id, 0, 0)
 
+    def ask_for_snapshot(self) -> bool:
+        """Give up committed entries that the leader lacks; return whether this is news.
+
+        A snapshot beyond all of them replaces the log and the state, so no index ever decreases.
+        The request is that of a halted member, and holds for this leader only.
+        """
+        is_new = not self._wanted_snapshot
+        self._wanted_snapshot = max(self.commit_index, self._protected_index) + 1
+        self.report_halt()
+        return is_new
+
+    def pad(self, index: int) -> None:
+        """As the leader, append empty entries towards `index`, which a snapshot must reach."""
+        if not (self.is_held or self.is_transferring):
+            for _ in range(min(index - self.log.last_index, PADDING_ENTRIES_MAX)):
+                self._append_own(self.log_time_ms, b"", NOOP)
+
     def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
         self._send(
             HEARTBEAT_REPLY,
             leader_id,
             index=unsynced_index,
             reject=self.is_approved,
-            hint_index=self.halted_before,
+            hint_index=max(self.halted_before, self._wanted_snapshot),
             hint_term=self._consent(),
             context=context,
         )
@@ -520,7 +539,7 @@ class Raft:
         self._configurations.restart(index, snapshot_configuration, self.log.last_index)
         self._prune_voids(index + 1, self.log.last_index)
         self._configure()
-        self.commit_index = index
+        self.commit_index, self._wanted_snapshot = index, 0
         self._persisted_index = max(self._persisted_index, index)
         if self.log.last_index == index:
             self._persisted_index = index
@@ -749,7 +768,7 @@ class Raft:
     def _become_follower(self, term: int, leader_id: int) -> None:
         if term > self.term:
             self.term = term
-            self.vote = 0
+            self.vote = self._wanted_snapshot = 0
             self._ready.hard_state = (self.term, self.vote)
         self.role = FOLLOWER
         self.leader_id = leader_id
@@ -784,7 +803,7 @@ class Raft:
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
-        self._vouched = 0
+        self._vouched = self._wanted_snapshot = 0
         self.vote = self.node_id
         self.elections_started += 1
         self._ready.hard_state = (self.term, self.vote)
@@ -894,6 +913,9 @@ class Raft:
 
     def _append(self, entry: Entry) -> None:
         self.log.append(entry)
+        if entry.kind in (COMMANDS, FORWARDED):
+            return
+        self._ready.needs_sync = True
         if entry.kind == CONFIGURATION:
             self._configurations.append(entry)
             self._configure()
@@ -971,8 +993,10 @@ class Raft:
         self._follow(message.sender)
         self._check_committed(message)
         if message.index < self.commit_index:
-            # A stale append: the logs already match up to the commit index.
-            self._reply_append(message.sender, self.commit_index)
+            # A stale append. The leader may lack an earlier term's entries, if they were not synced.
+            is_own = self.log.term_at(self.commit_index) == self.term
+            checked = min(message.index + len(message.entries), self.commit_index)
+            self._reply_append(message.sender, self.commit_index if is_own else checked)
             return
         if self.log.term_at(message.index) != message.log_term:
             self._reject_append(message)
@@ -988,6 +1012,7 @@ class Raft:
                 self._prune_voids(0, entry.index - 1)
                 self._persisted_index = min(self._persisted_index, entry.index - 1)
                 self.truncations += 1
+                self._ready.needs_sync = True
             self._append(entry)
             self.log_time_ms = max(self.log_time_ms, entry.time_ms)
         self._commit_to(min(message.commit, last_new))

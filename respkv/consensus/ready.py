@@ -14,6 +14,8 @@ class Ready:
     def __init__(self) -> None:
         self.hard_state: tuple[int, int] | None = None  # term, vote: write together with entries
         self.entries: list[Entry] = []
+        # The entries replace others, or are Raft's own: losing them would cost more than data.
+        self.needs_sync = False
         self.messages: list[Message] = []
         self.messages_after_sync: list[Message] = []
         self.reads: list[tuple[int, int]] = []  # (round, index that must be applied first)
@@ -36,7 +38,7 @@ class Ready:
 
     def clear(self) -> None:
         """Make the batch empty. The list of entries stays intact, as the WAL may still hold it."""
-        self.hard_state, self.entries = None, NO_ENTRIES
+        self.hard_state, self.entries, self.needs_sync = None, NO_ENTRIES, False
         if self.messages:
             self.messages.clear()
         if self.messages_after_sync:

@@ -76,7 +76,7 @@ class Wal:
         self.cache_bytes = CACHE_BYTES
         self._fs = fs
         self._directory = directory
-        self._segment_bytes = segment_bytes
+        self.segment_bytes = segment_bytes
         self._partitions: dict[int, LoggedPartition] = {}
         self.written_bytes = 0  # of records, by the last `write`
         self._records: list[bytes] = []  # buffers of the records; a large payload has its own
@@ -461,13 +461,13 @@ class Wal:
         if self._failed or not self.is_synced:
             raise InvariantViolation("a segment begins before the previous one is synced")
         checkpoint = self._checkpoint()
-        number, size = 1, min(self._segment_bytes, FIRST_SEGMENT_BYTES)
+        number, size = 1, min(self.segment_bytes, FIRST_SEGMENT_BYTES)
         if self._segments:
-            number, size = self._segments[-1].number + 1, self._segment_bytes
+            number, size = self._segments[-1].number + 1, self.segment_bytes
         size = max(size, _bytes_before_batches(checkpoint) + batch_bytes)
         header = SegmentHeader(number, self._fs.random_salt(), size, self.next_lsn)
         opening = Opening(self._fs, self._directory, header, checkpoint)
-        opening.plan(self._spares, self._segment_bytes)
+        opening.plan(self._spares, self.segment_bytes)
         return opening
 
     def end_roll(self, opening: Opening, failures: list[OSError | None]) -> None:
@@ -505,7 +505,7 @@ class Wal:
         return [record for state in self._partitions.values() for record in state.checkpoint()]
 
     def _needs_own_segment(self) -> bool:
-        return _bytes_before_batches(self._checkpoint()) + self._batch_bytes() > self._segment_bytes
+        return _bytes_before_batches(self._checkpoint()) + self._batch_bytes() > self.segment_bytes
 
     def closed_segments(self) -> list[str]:
         """Return the names of all segments but the current one, oldest first."""
@@ -540,7 +540,7 @@ class Wal:
         missing = SPARES_TARGET - self._spares.count
         for segment in covered:
             path = join(self._directory, segment.name)
-            if segment.size == self._segment_bytes and len(recycling.spares) < missing:
+            if segment.size == self.segment_bytes and len(recycling.spares) < missing:
                 recycling.spares.append(self._spares.rename(path))
             else:
                 recycling.obsolete.append(join(self._directory, f"segment-{segment.number}.new"))
@@ -594,7 +594,7 @@ class Wal:
 
     def preallocated_bytes(self) -> int:
         """Return how many preallocated bytes are left in the current segment and the spares."""
-        return self._file_bytes - self._offset + self._spares.count * self._segment_bytes
+        return self._file_bytes - self._offset + self._spares.count * self.segment_bytes
 
     def bytes_left(self) -> int:
         """Return the disk space that the log can still fill: free or preallocated."""

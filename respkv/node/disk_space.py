@@ -11,6 +11,7 @@ from typing import Final
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.node import Node
 from respkv.replica.node_storage import AMPLE
+from respkv.replica.snapshots.threshold import log_limit
 
 logger = logging.getLogger("respkv")
 
@@ -129,7 +130,7 @@ class DiskSpace:
     def update_refusal(self) -> None:
         """Start or stop refusing writes."""
         node, wal = self._node, self._node.runtime.wal
-        held, held_max = wal.bytes_held(), node.config["log-bytes-max"]
+        held, held_max = wal.bytes_held(), log_limit(node.config, wal)
         if any([each.checkpointer.awaits_split() for each in node.snapshot_managers()]):
             self._split_bytes = held
         elif held < held_max // 2:

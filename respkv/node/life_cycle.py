@@ -46,6 +46,7 @@ from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.hooks import ChildExport
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.replica.snapshots.threshold import log_limit
 from respkv.steps import Steps, Waits
 
 TICKS_PER_SECOND: Final = 1000 // TICK_MS
@@ -362,8 +363,8 @@ class LifeCycle:
             self._synced_ms = runtime.monotonic_ms()
             runtime.log_writer.sync_in_background()
         self._disk_space.tick()
-        is_long = not node.loading and runtime.wal.bytes_held() > config["log-bytes-max"] // 2
-        runtime.turn_seconds = SLOW_TURN_SECONDS if is_long else 0.0
+        is_long = runtime.wal.bytes_held() > log_limit(config, runtime.wal) // 2
+        runtime.turn_seconds = SLOW_TURN_SECONDS if is_long and not node.loading else 0.0
         node.checkpoints.tick(is_replaying=node.loading and self.cluster is None)
         node.memory_limit.tick(node.replicas(), node.memory)
         runtime.storage.tick(config["cache-memory"])

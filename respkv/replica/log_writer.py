@@ -2,6 +2,7 @@
 
 A sync costs about the same for 1 command as for 1,000, so throughput grows with load. Under
 `appendfsync always` at most one batch is unsynced; records added meanwhile go into the next batch.
+The other policies treat a batch in the same way if losing it would cost more than recent data.
 """
 
 from collections.abc import Callable
@@ -20,12 +21,15 @@ STALL_US: Final = 4_000  # on a quick disk, the first of them waits this much lo
 END_INTERVAL_US: Final = 1_000_000  # the least time between two stores of an idle log's end
 ADDED_BYTES_MAX: Final = 8 << 20  # with so much waiting for the disk, proposals wait for it too
 
+_SPLIT_NAME: Final = b"$12\r\nRESPKV.SPLIT\r\n"  # alone in its entry, after a count of one digit
+
 
 class LogClient:
     """The interface that a replica implements for `LogWriter`."""
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
+        self.is_always_synced = False  # under every `appendfsync` policy
         self.is_dropped = False  # it is being deleted, and gets no `flush` or `advance`
         self.is_touched = False  # `flush` will be called when the turn ends
         self.is_due = False  # `advance` will be called when the turn ends
@@ -54,6 +58,7 @@ class _Written:
 
     def __init__(self) -> None:
         self.lsn = 0
+        self.needs_sync = False  # under every policy
         self.replicas: list[LogClient] = []  # those with entries
         self.messages: list[tuple[LogClient, Message]] = []
         self.then: list[Callable[[], None]] = []
@@ -203,8 +208,10 @@ class LogWriter:
         if ready.hard_state is not None:
             term, vote = ready.hard_state
             self._wal.add_hard_state(replica.partition, term, vote)
-            self._has_records = True
+            self._has_records = collected.needs_sync = True
         if ready.entries:
+            if not self.wait_for_sync and (replica.is_always_synced or _needs_sync(ready)):
+                collected.needs_sync = True
             self._wal.add_entries(replica.partition, ready.entries)
             self._has_records = True
             written = replica.last_written
@@ -231,6 +238,7 @@ class LogWriter:
         self._wal.add_snapshot(partition, index, term)
         if configuration:
             self._wal.add_configuration(partition, index, configuration)
+            self._collected.needs_sync = True
         self._has_records = True
         self._collected.then.append(partial(self._await_release, then))
         self._runtime.request_end_of_turn()
@@ -275,7 +283,7 @@ class LogWriter:
             self._due.append(replica)
 
     def sync_in_background(self) -> None:
-        """Start a sync for `appendfsync everysec` or WAITAOF, unless one is in progress."""
+        """Start a sync of all that is written, unless one is in progress."""
         if not self.syncing_lsn:
             self.syncing_lsn = self._wal.next_lsn - 1
             self._runtime.start_sync(self.syncing_lsn)
@@ -290,6 +298,8 @@ class LogWriter:
         written = self._in_flight
         if written is not None and written.lsn <= lsn:
             self._end_flight(written)
+        elif written is not None and written.needs_sync:
+            self.sync_in_background()
         if (self._due and not self._in_turn) or (
             self._in_flight is None
             and (self._has_records or self._collected.messages or self._when_rolled)
@@ -340,6 +350,9 @@ class LogWriter:
                 self._proposed_us += STALL_US
             self._in_flight = written
             self._runtime.start_sync(written.lsn)
+        elif written.needs_sync:
+            self._proposed_us, self._in_flight = self._runtime.monotonic_us(), written
+            self.sync_in_background()  # or `synced` does, after the one in progress
         else:
             self.unawaited_lsn = written.lsn
             self._complete(written)
@@ -393,6 +406,7 @@ class LogWriter:
             then()
 
     def _complete(self, written: _Written) -> None:
+        written.needs_sync = False
         if written.messages:
             for replica, message in written.messages:
                 replica.send(message)
@@ -406,3 +420,8 @@ class LogWriter:
             calls, written.then = written.then, []
             for then in calls:
                 then()
+
+
+def _needs_sync(ready: Ready) -> bool:
+    """Return whether anything outside the partition's data will rely on these entries."""
+    return ready.needs_sync or any([at.payload.startswith(_SPLIT_NAME, 4) for at in ready.entries])

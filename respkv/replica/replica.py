@@ -18,9 +18,7 @@ from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, Entry
-from respkv.errors import (
-    InvariantViolation,
-)
+from respkv.errors import CommittedEntryConflict, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
@@ -105,10 +103,24 @@ class Replica(ProposalPath):
             return
         try:
             self.raft.step(message)
+        except CommittedEntryConflict as conflict:
+            self._handle_conflict(conflict)
         except Exception as error:  # otherwise only the peer connection would close
             self.runtime.fail(error)
             return
         self.log_writer.touch(self)
+
+    def _handle_conflict(self, conflict: CommittedEntryConflict) -> None:
+        """Stop, unless the policy allows a power loss to take committed entries from a majority."""
+        if self.log_writer.wait_for_sync or self.is_always_synced:
+            self.runtime.fail(conflict)
+        elif self.raft.ask_for_snapshot():
+            logger.warning(
+                "partition %d: the other nodes have lost acknowledged writes that they had not "
+                "synced. This node gives them up too, and waits for the leader's snapshot. With "
+                "appendfsync always, a power loss costs no write",
+                self.partition,
+            )
 
     def tick(self) -> None:
         """Advance all timers by one heartbeat interval (100 ms)."""

@@ -2,6 +2,8 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
+UNSYNCED = "tests/cluster/failover/test_unsynced_writes.py"
+
 BUGS = [
     PlantedBug(
         "follower commits a vouched entry before its own sync",
@@ -31,6 +33,28 @@ BUGS = [
                 "self._send(VOTE_REPLY, message.sender, reject=not granted)",
             )
         ],
+    ),
+    PlantedBug(
+        "everysec: a vote is not synced",
+        "replica/log_writer.py",
+        [("self._has_records = collected.needs_sync = True", "self._has_records = True")],
+    ),
+    PlantedBug(
+        "everysec: the metadata group is not synced",
+        "node/multiraft/partitions.py",
+        [("is_always_synced = partition == METADATA", "is_always_synced = False")],
+        test=f"{UNSYNCED}::test_the_membership_can_change_after_a_power_loss_during_a_move",
+    ),
+    PlantedBug(
+        "everysec: Raft's own entries are not synced",
+        "replica/log_writer.py",
+        [("return ready.needs_sync or any(", "return any(")],
+    ),
+    PlantedBug(
+        "everysec: a split is not synced",
+        "replica/log_writer.py",
+        [("at.payload.startswith(_SPLIT_NAME, 4)", "False")],
+        test=f"{UNSYNCED}::test_a_split_survives_a_power_loss",
     ),
     PlantedBug(
         "presumed leader treated as confirmed",

@@ -150,6 +150,7 @@ class Partitions:
             )
         if partition in self._last_serials:
             replica.proposals.start_after(self._last_serials.pop(partition))
+        replica.is_always_synced = partition == METADATA  # the file `cluster` follows its log
         self.owner.adopt(replica)
         # A late answer to a READ of an earlier process must not match a request of this one.
         replica.raft.read_rounds.last = self._starts << 40

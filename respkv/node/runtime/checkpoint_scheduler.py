@@ -13,6 +13,7 @@ from respkv.replica.snapshots.threshold import (
     LOG_PER_DATA_BYTE,
     auto_log_bytes,
     checkpoint_log_bytes,
+    log_limit,
     replay_ms_max,
 )
 from respkv.steps import PAUSED, Work
@@ -101,11 +102,14 @@ class CheckpointScheduler:
         # In cluster mode, the others do not have to be saved yet.
         pinning = wal.pinning() if is_long and self._config["cluster-enabled"] else None
         costly = self._costly_to_replay(managers)
+        has_time = wal.bytes_held() < log_limit(self._config, wal) // 3
         due = [
             manager
             for manager in (costly if is_replaying else managers)
             if manager.checkpointer.is_due(
-                manager in costly or (is_long and (pinning is None or manager.partition in pinning))
+                manager in costly
+                or (is_long and (pinning is None or manager.partition in pinning)),
+                has_time,
             )
         ]
         if due:
@@ -141,11 +145,15 @@ class CheckpointScheduler:
         return now_ms - self._short_ms >= turn * STAGGER_MS or held >= due + due // STAGGER_SHARE
 
     def due_at_bytes(self) -> int:
-        """Return the size of the log at which checkpoints are due."""
+        """Return the size of the log at which checkpoints are due: before writes are throttled."""
+        limit = log_limit(self._config, self._runtime.wal)
+        return min(self._wanted_bytes(limit), limit // 4)
+
+    def _wanted_bytes(self, limit: int) -> int:
         configured, managers = self._config["snapshot-log-bytes"], self._managers()
         if isinstance(configured, int):
             return configured
-        wal, limit = self._runtime.wal, self._config["log-bytes-max"]
+        wal = self._runtime.wal
         if any([manager.checkpointer.keeps_snapshots for manager in managers]):
             return auto_log_bytes(sum([each.live_bytes() for each in managers]), wal, limit)
         rewritten = sum([manager.checkpointer.rewritten_bytes for manager in managers])
@@ -154,11 +162,8 @@ class CheckpointScheduler:
 
     def _follow_log_size(self, managers: list[SnapshotManager], is_cramped: bool) -> None:
         """Decide how long the log is kept for followers, and when replicas compare digests."""
-        wal, storage, limit = (
-            self._runtime.wal,
-            self._runtime.storage,
-            self._config["log-bytes-max"],
-        )
+        wal, storage = self._runtime.wal, self._runtime.storage
+        limit = log_limit(self._config, wal)
         growth, self._log_bytes = wal.bytes_used() - self._log_bytes, wal.bytes_used()
         if not (growth or is_cramped):
             return
@@ -187,9 +192,7 @@ class CheckpointScheduler:
 
     def _passing(self, managers: list[SnapshotManager]) -> Work[None]:
         runtime = self._runtime
-        is_routine = self.cause == DUE and not isinstance(self._config["snapshot-log-bytes"], int)
-        # Free the current segment too. On a full disk, that would use up the room for deletions.
-        if not runtime.storage.is_full and (not is_routine or runtime.wal.is_low_on_space()):
+        if self._frees_current_segment():
             runtime.log_writer.roll(lambda: self._resume(True))
             yield from self._waiting()
         ok = True
@@ -199,6 +202,18 @@ class CheckpointScheduler:
             manager.checkpointer.save(self._resume, self.cause != DUE)
             ok &= yield from self._waiting()
         self.last_ok = ok
+
+    def _frees_current_segment(self) -> bool:
+        wal = self._runtime.wal
+        if self._runtime.storage.is_full:
+            return False  # that would use up the room for deletions
+        if self.cause != DUE or wal.is_low_on_space():
+            return True
+        is_fixed = isinstance(self._config["snapshot-log-bytes"], int)
+        # Until it is freed, a closed segment counts towards the limit with its whole size.
+        has_room = wal.bytes_held() + wal.segment_bytes <= log_limit(self._config, wal) // 2
+        is_wanted = is_fixed or self.due_at_bytes() <= wal.segment_bytes
+        return is_wanted and (has_room or not wal.pinning())
 
     def _waiting(self) -> Work[bool]:
         while self._result is None:

@@ -14,6 +14,7 @@ from respkv.node.routing.reply_order import PartitionClient
 from respkv.replica.core.base import internal_command
 from respkv.replica.prefetch import PrefetchWait
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.threshold import log_limit
 from respkv.semantics import SPLIT_SEMANTICS
 from respkv.storage.prefetch import Probe
 
@@ -64,8 +65,8 @@ class SplitLeader:
         return {"no_room": self._without_room} if self._without_room else {}
 
     def _is_log_long(self, share: int) -> bool:
-        limit: int = self._node.config["log-bytes-max"]
-        return self._node.runtime.wal.bytes_held() > limit // share
+        wal = self._node.runtime.wal
+        return wal.bytes_held() > log_limit(self._node.config, wal) // share
 
     def _needed_bytes(self, replica: Replica) -> int:
         if replica.state.is_lost:

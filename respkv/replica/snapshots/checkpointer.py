@@ -85,13 +85,13 @@ class Checkpointer:
         if reason is Reason.RECLAIM:
             self._reclaim_index = self._replica.applied_index
 
-    def is_due(self, is_log_long: bool) -> bool:
+    def is_due(self, is_log_long: bool, may_postpone: bool = True) -> bool:
         """Return whether the node should call `save`."""
         if self._reclaim_index < self._replica.keyspace.local.flushed_index:
             self.reasons.discard(Reason.RECLAIM)
         has_reason = Reason.TRANSFER in self.reasons or (
             (is_log_long or bool(self.reasons))
-            and not self._digests.postpone_checkpoints
+            and not (may_postpone and self._digests.postpone_checkpoints)
             and not self.job.is_running
         )
         return has_reason and self._is_useful() and self._is_possible() and not self.awaits_split()

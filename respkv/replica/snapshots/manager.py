@@ -221,6 +221,9 @@ class SnapshotManager:
                 self._waiting_peers[peer] = None
             elif replica.applied_index >= index:
                 self.checkpointer.request(Reason.TRANSFER)
+            elif raft.last_index < index:  # see `Raft.ask_for_snapshot`
+                raft.pad(index)
+                replica.log_writer.touch(replica)
         self._waiting_peers.update(dict.fromkeys(replica.pop_snapshot_peers()))
         if self._waiting_peers:
             self._serve_waiting_peers()

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.config import Config
 from respkv.config.parsers import AutoSize
 from respkv.log.wal import Wal
 
@@ -13,6 +14,13 @@ LOG_PER_REWRITTEN_BYTE: Final = 32  # up to `AUTO_BYTES_MIN`
 LOG_PER_DIRTY_BYTE: Final = 16  # up to twice `CHECKPOINT_BYTES_MIN`
 REPLAY_MS: Final = 10_000  # a checkpoint is due when the log has taken this long to run
 COPIED_BYTES_PER_MS: Final = 50_000  # by a checkpoint or a transfer
+LOG_SEGMENTS_MIN: Final = 3  # one is written, one is being freed, and one is for a slow checkpoint
+
+
+def log_limit(config: Config, wal: Wal) -> int:
+    """Return `log-bytes-max`, or the least limit that works."""
+    configured: int = config["log-bytes-max"]
+    return max(configured, LOG_SEGMENTS_MIN * wal.segment_bytes)
 
 
 def replay_ms_max(copied_bytes: int) -> int:

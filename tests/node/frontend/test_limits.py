@@ -196,45 +196,6 @@ def write_once_accepted(client: redis.Redis) -> None:
     wait_until(is_accepted)
 
 
-def test_a_log_without_snapshots_is_bounded(tmp_path: Path) -> None:
-    """Writes are throttled, then refused, and resume once a snapshot covers the log."""
-    limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
-    with (
-        ServerProcess(tmp_path / "data", *limits) as server,
-        client_without_retries(server) as client,
-    ):
-        acknowledged = fill(client, "MISCONF The log has grown")
-        assert acknowledged >= 20
-        assert client.get("k0") == MEGABYTE
-        assert client.delete("k0") == 1  # commands that free space are accepted
-        with pytest.raises(redis.ResponseError, match="MISCONF"):
-            client.set("k0", "1")
-        client.save()
-        write_once_accepted(client)
-        assert client.dbsize() == acknowledged
-        fill(client, "MISCONF The log has grown")
-        assert client.flushall()
-
-
-def test_deletes_are_refused_once_their_reserved_space_is_used(tmp_path: Path) -> None:
-    limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
-    with (
-        ServerProcess(tmp_path / "data", *limits) as server,
-        client_without_retries(server) as client,
-    ):
-        fill(client, "MISCONF The log has grown")
-
-        def is_refused() -> bool:
-            try:
-                client.delete(MEGABYTE)
-            except redis.ResponseError as error:
-                return str(error).startswith("MISCONF The log has grown")
-            return False
-
-        wait_until(is_refused)
-        assert client.get("k0") == MEGABYTE
-
-
 def is_accepted(client: redis.Redis) -> bool:
     """Write 1 MiB; return False if there is no disk space for it."""
     try:

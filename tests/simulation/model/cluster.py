@@ -17,6 +17,7 @@ from tests.simulation.model.faults import Faults, profile_of
 from tests.simulation.model.invariants import Invariants
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.node import SimulatedNode
+from tests.simulation.model.options import Options
 from tests.simulation.model.poison_entries import PoisonEntryFaults
 from tests.simulation.model.process import Process
 from tests.simulation.model.repairs import Repairs
@@ -85,6 +86,11 @@ class Cluster(Machines[SimulatedNode]):
         if partitions > 1 or self.with_splits:
             self.workload.families *= 2
         self.faults = Faults(self, calm)
+        self.options = Options(self)
+        if type(self) is Cluster and not calm:  # the other simulations have their own checkers
+            self.options.draw()
+        self.invariants.syncs_before_ack = self.options.syncs_every_write
+        self.has_lost_writes = False  # as the options allow; clients' histories then prove nothing
         numbers = range(1, self.size + spares + 1)
         self.nodes = {number: SimulatedNode(self, number) for number in numbers}
         self.poison_entries = PoisonEntryFaults(self)
@@ -185,6 +191,7 @@ class Cluster(Machines[SimulatedNode]):
             self.repairs.start()
         self.faults.limits.apply()
         self.faults.start()
+        self.options.start()
         for node in self.nodes.values():
             self.world.after(self.world.between(0, 300 * MILLISECOND), node.boot)
         for client in self.clients:
@@ -202,10 +209,16 @@ class Cluster(Machines[SimulatedNode]):
         self.invariants.check_durability()
         self._check_fresh_writes()
         Limits().apply()  # the checkers' own scripts must not be interrupted
+        self.world.count(f"seeds with appendfsync {self.nodes[1].config['appendfsync']}")
+        if not self.invariants.has_forked:
+            self._check_checkpoints()
+        if not self.has_lost_writes:
+            self._check_histories()
+
+    def _check_checkpoints(self) -> None:
         for each in self.invariants.partitions.values():
             Process().run(each.replay.check)
             self.world.count("checkpoints compared with the log", len(each.replay.digests))
-        self._check_histories()
 
     def _check_healed(self) -> None:
         if self.is_standalone:

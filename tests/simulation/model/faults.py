@@ -31,7 +31,7 @@ class Faults:
         self.world = cluster.world
         self.over = False
         self._healed = False
-        self._restarts_at_once: set[int] = set()  # so that a node crashes in recovery repeatedly
+        self.restarts_at_once: set[int] = set()  # so that a node crashes in recovery repeatedly
         pick = self.world.rng.below
         self.crashes = (0, 30, 80, 200)[pick(4)]
         self.pauses = (0, 20, 60)[pick(3)]
@@ -157,8 +157,8 @@ class Faults:
     def restart_delay(self, node: "SimulatedNode") -> int:
         """Return how long a crashed node stays down."""
         # After healing, a poison entry may still crash each node twice, one node after another.
-        if self.amnesia_tests or self._healed or node.id in self._restarts_at_once:
-            self._restarts_at_once.discard(node.id)
+        if self.amnesia_tests or self._healed or node.id in self.restarts_at_once:
+            self.restarts_at_once.discard(node.id)
             return self.world.between(1, 60) * MILLISECOND
         return self.world.between(20, 4000) * MILLISECOND
 
@@ -234,7 +234,7 @@ class Faults:
         ):
             return
         world.count("crashes aimed at recovery", not is_new)
-        self._restarts_at_once.add(node.id)
+        self.restarts_at_once.add(node.id)
         if is_new or world.happens(500):
             node.disk.crash_at = node.disk.operations + world.between(0, 30)
         else:  # in the replay
@@ -318,10 +318,12 @@ class Faults:
         world.after(world.between(500, 5000) * MILLISECOND, free_space)
 
     def _shorten_memory(self, node: "SimulatedNode") -> None:
-        """Lower maxmemory for a while, so that the node evicts volatile keys or refuses writes."""
+        """Lower maxmemory for a while, so that the node evicts keys or refuses writes."""
         world = self.world
         world.count("memory shortages")
-        policy = ("volatile-random", "volatile-ttl")[world.rng.below(2)]
+        policies = self.cluster.options.policies
+        policy = policies[world.rng.below(len(policies))]
+        self.cluster.has_lost_writes |= policy.startswith("allkeys")
         node.limit_memory(max(1, node.node.memory.used_bytes() * 9 // 10), policy)
         end = world.between(100, 1500) * MILLISECOND
         world.after(end, lambda: node.limit_memory(0, NO_EVICTION))

@@ -7,7 +7,7 @@ from respkv.cluster.topology import METADATA
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.entry_log import EntryLog
 from respkv.consensus.raft import LEADER
-from respkv.entry import Entry
+from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.keyspace.slots import SLOTS
 from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
@@ -35,7 +35,8 @@ class PartitionInvariants:
         self.applied: dict[int, tuple[int, int, int]] = {}  # index → (term, time, checksum)
         self.applied_index = 0
         self._committed_in: dict[int, int] = {}  # index → a term in which it was committed
-        self.digests: dict[int, bytes] = {}
+        self._lasting: dict[int, int] = {}  # index → term, of entries that no policy may lose
+        self.digests: dict[tuple[int, int], bytes] = {}  # by term and index
         self.replay = Replay(
             partition, range(SLOTS) if partition == METADATA else cluster.layout.slots[partition]
         )
@@ -50,13 +51,20 @@ class PartitionInvariants:
     def check_entry(self, node: "SimulatedNode", replica: Replica, entry: Entry) -> None:
         """Check state machine safety (one entry per index), and that log time never decreases."""
         seen = (entry.term, entry.time_ms, crc32(entry.payload))
-        if self.applied.setdefault(entry.index, seen) != seen:
+        known = self.applied.setdefault(entry.index, seen)
+        is_lasting = self._is_lasting(entry) and known[0] <= entry.term
+        if known != seen and (known[0] == entry.term or not self._accept_loss(entry.index, entry)):
             raise Violation(
                 f"{self._name(node)} applies a different entry at {entry.index}: {entry}"
             )
+        if known[0] < entry.term:
+            self.applied[entry.index], self._committed_in[entry.index] = seen, replica.raft.term
+        if is_lasting:
+            self._lasting[entry.index] = entry.term
         self._committed_in.setdefault(entry.index, replica.raft.term)
         earlier = self.applied.get(entry.index - 1)
-        if earlier is not None and earlier[1] > entry.time_ms:
+        is_continued = earlier is not None and not self.cluster.invariants.has_forked
+        if is_continued and earlier[1] > entry.time_ms:
             raise Violation(f"log time goes back at {entry.index} of partition {self.partition}")
         if entry.index > self.applied_index:
             self.applied_index = entry.index
@@ -64,11 +72,26 @@ class PartitionInvariants:
             self.replay.entries.append(entry)
             self.cluster.invariants.entry_committed()
 
+    def _is_lasting(self, entry: Entry) -> bool:
+        is_data = entry.kind in (COMMANDS, FORWARDED) and b"RESPKV.SPLIT" not in entry.payload
+        return self.partition == METADATA or not is_data
+
+    def _accept_loss(self, index: int, replayed: Entry | None = None) -> bool:
+        """Return whether the committed entry may be lost; `replayed` may be the lost one."""
+        cluster, known_term = self.cluster, self.applied[index][0]
+        term = min(known_term, replayed.term) if replayed else known_term
+        is_needed = any(at >= index and of <= term for at, of in self._lasting.items())
+        if is_needed or not cluster.options.may_lose_writes:
+            return False
+        cluster.world.count("unsynced entries lost")
+        cluster.has_lost_writes = cluster.invariants.has_forked = True
+        return True
+
     def check_durable(self, node: "SimulatedNode", replica: Replica) -> None:
         """Check that the last entry that a voter considers durable is on its disk."""
         raft = replica.raft
         index = raft._persisted_index
-        if index <= raft.log.base_index:
+        if index <= raft.log.base_index or not self.cluster.invariants.syncs_before_ack:
             return
         held = recover(node.disk.durable_image(), "data").partitions[self.partition]
         if index > raft.last_index or not _holds(held, index, raft.term_at(index)):
@@ -107,7 +130,9 @@ class PartitionInvariants:
     def state_seen(self, node: "SimulatedNode", index: int, digest: bytes) -> None:
         """Check that all replicas and snapshots have the same digest at the same index."""
         self.cluster.world.count("digests compared")
-        if self.digests.setdefault(index, digest) != digest:
+        has_forked = self.cluster.invariants.has_forked
+        term = node.groups[self.partition].raft.term_at(index) if has_forked else 0
+        if (term or not has_forked) and self.digests.setdefault((term, index), digest) != digest:
             raise Violation(f"{self._name(node)} has a different digest at {index}")
 
     def check_leader(self, node: "SimulatedNode", replica: Replica) -> None:
@@ -124,7 +149,7 @@ class PartitionInvariants:
             seen = self.applied.get(index)
             if seen is None or raft.term <= self._committed_in[index]:
                 continue  # compacted, or committed after this already deposed leader's term
-            if raft.term_at(index) != seen[0]:
+            if raft.term_at(index) != seen[0] and not self._accept_loss(index):
                 raise Violation(f"{self._name(node)} leads {raft.term} without {seen[0]}.{index}")
         self._check_log_matching()
         self.cluster.faults.new_leader(node)
@@ -141,8 +166,9 @@ class PartitionInvariants:
                         break
 
     def holds_all(self, held: RecoveredPartition | None) -> bool:
-        """Return whether a disk holds every entry that any replica has applied."""
-        index = self.applied_index
+        """Return whether a disk holds every entry that any replica has applied, and must last."""
+        is_synced = self.cluster.invariants.syncs_before_ack
+        index = self.applied_index if is_synced else max(self._lasting, default=0)
         if index == 0:
             return True
         return held is not None and _holds(held, index, self.applied[index][0])
@@ -182,6 +208,7 @@ class Invariants:
         }
         self.initial_cluster = b""  # the confirmed initial cluster, encoded
         self.syncs_before_ack = True  # false while a node runs with appendfsync everysec
+        self.has_forked = False  # committed entries were lost, and their indexes are used again
         self._committed = 0
         self._unsaved: dict[int, tuple[int, int, int]] = {}  # parent → index, child, its voters
 
@@ -221,7 +248,7 @@ class Invariants:
     def entry_committed(self) -> None:
         """Count a committed entry, and periodically check that a majority of disks hold it."""
         self._committed += 1
-        if self._committed % DURABILITY_EVERY == 0 and self.syncs_before_ack:
+        if self._committed % DURABILITY_EVERY == 0:
             self.check_durability()
 
     def check_durability(self) -> None:

@@ -67,7 +67,8 @@ class SimulatedNode(Machine):
             "cluster-partitions": f"{cluster.layout.initial}",
             "read-consistency": "lease" if cluster.faults.leases else "readindex",
         }
-        super().__init__(cluster, number, {} if cluster.is_standalone else options)
+        options = cluster.options.given | ({} if cluster.is_standalone else options)
+        super().__init__(cluster, number, options)
         self.quick_syncs = cluster.faults.quick_syncs
         self.slow_scripts = cluster.faults.slow_scripts
         # The durable contents of the disk when it was lost. The node must not participate
@@ -137,7 +138,7 @@ class SimulatedNode(Machine):
             if not (self.booted or self.announced_cluster):
                 self.world.count("crashes during bootstrap")
             self.count_events()
-        super().crash(power_loss)
+        super().crash(power_loss and self.simulation.options.survives_power_loss)
 
     def wipe(self) -> None:
         """Replace the machine by an empty one at the same address."""

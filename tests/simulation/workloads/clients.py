@@ -200,7 +200,11 @@ class SimulatedClient:
                 partition = self.cluster.partition_of(call.key)
                 self._leaders[partition] = self._node_id
                 self.cluster.served.add(partition)
-            call.done(self, operation)
+            try:
+                call.done(self, operation)
+            except Violation:
+                if not self.cluster.has_lost_writes:
+                    raise
         if not self._waiting and not self._unsent and values:
             self._next_soon()
 

@@ -1,0 +1,137 @@
+"""Under `appendfsync everysec` and `no`, a power loss costs recent writes and nothing else."""
+
+import pytest
+
+from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
+from tests.harness.wait import wait_until
+
+policies = pytest.mark.parametrize("policy", ["everysec", "no"])
+
+
+def lose_power(*nodes):
+    """Stop the nodes, and drop all that they have not synced."""
+    for node in nodes:
+        node.kill()
+        node.machine.disk = node.machine.disk.durable_image()
+
+
+def reboot(*nodes):
+    lose_power(*nodes)
+    for node in nodes:
+        node.launch()
+
+
+def local_value(node, key):
+    return node.pipeline("READONLY", f"GET {key}")[1]
+
+
+def leave_last_writes_on_the_leader(cluster):
+    """Return the leader, which is cut off, once the others have elected one without its writes."""
+    leader, followers = cluster.leader(), cluster.followers()
+    leader.call("SET", "key", "synced")
+    assert leader.pipeline("SET old kept", "WAITAOF 1 2 0")[1] == [1, 2]
+    for _ in range(50):
+        assert leader.call("SET", "key", "unsynced") == b"OK"
+    cluster.cut(leader)
+    reboot(*followers)
+    wait_until(lambda: followers[0].machine.booted and followers[0].call("GET", "key") == b"synced")
+    return leader
+
+
+@policies
+def test_the_membership_can_change_after_a_power_loss_during_a_move(policy):
+    options = "--appendfsync", policy, "--cluster-partitions", "4"
+    with SimulatedCluster(*options, count=4) as cluster:
+        asked, drained = cluster.nodes[0], cluster.nodes[3].call("CLUSTER", "MYID")
+        assert isinstance(asked.call("RESPKV.MEMBERS", "DRAIN", drained), bytes)
+        cluster.advance(0.2)
+        reboot(*cluster.nodes)
+        cluster.advance(8)
+        assert isinstance(asked.call("RESPKV.MEMBERS", "ADD", drained), bytes)
+
+
+def test_a_split_survives_a_power_loss():
+    with SimulatedCluster("--appendfsync", "no", "--cluster-partitions", "1") as cluster:
+        assert cluster.at_leader(b"SET", b"key", b"value") == b"OK"
+        request_split(cluster, 2)
+        while all([len(node.machine.partitions) == 1 for node in cluster.nodes]):
+            cluster.advance(0.001)
+        reboot(*cluster.nodes)
+        wait_until(lambda: all([node.machine.booted for node in cluster.nodes]))
+        wait_for_split(cluster, 2)
+        assert [partitions_at(node) for node in cluster.nodes] == [2] * 3
+        assert cluster.at_leader(b"GET", b"key") == b"value"
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_a_vote_survives_a_power_loss(seed):
+    with SimulatedReplicatedCluster("--appendfsync", "no", seed=seed) as cluster:
+        first = cluster.leader()
+        lose_power(first)
+        second, (voter,) = cluster.leader(), cluster.followers()
+        assert second.pipeline("SET key before", "WAITAOF 1 0 0")[1][0] == 1
+        lose_power(second, voter)
+        first.launch()
+        voter.launch()
+        cluster.wait_ready()
+        assert cluster.leader().call("SET", "key", "after") == b"OK"
+        cluster.start(second)
+        assert {node.call("GET", "key") for node in cluster.nodes} == {b"after"}
+
+
+@pytest.mark.parametrize("saves", [False, True])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_node_gives_up_the_writes_that_the_others_have_lost(saves, restarts):
+    with SimulatedReplicatedCluster("--appendfsync", "no") as cluster:
+        node = leave_last_writes_on_the_leader(cluster)
+        if saves:
+            node.machine.node.checkpoints.start()
+            cluster.advance(6)
+        if restarts:
+            node.kill()
+            node.launch()
+        cluster.heal()
+        assert [local_value(each, "key") for each in cluster.nodes] == [b"synced"] * 3
+        had_applied_them = saves or not restarts
+        assert ("have lost acknowledged writes" in node.log_text()) == had_applied_them
+        assert node.pipeline("INCR new", "GET old") == [1, b"kept"]
+        node.kill()
+        cluster.start(node)
+        assert (local_value(node, "key"), local_value(node, "new")) == (b"synced", b"1")
+
+
+def test_a_node_that_syncs_every_write_stops_instead_and_says_how_to_rejoin():
+    with SimulatedReplicatedCluster("--appendfsync", "no") as cluster:
+        assert cluster.leader().call("CONFIG", "SET", "appendfsync", "always") == b"OK"
+        node = leave_last_writes_on_the_leader(cluster)
+        node.machine.may_exit = True
+        cluster.heal(settle=False)
+        wait_until(lambda: not node.is_running)
+        assert "a restart with the same policy is enough" in node.log_text()
+        cluster.start(node)
+        assert local_value(node, "key") == b"synced"
+
+
+@policies
+@pytest.mark.parametrize("position", [0, 1], ids=["leader", "follower"])
+def test_one_power_loss_costs_nothing_while_the_others_run(policy, position):
+    with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
+        nodes = [cluster.leader(), *cluster.followers()]
+        for number in range(1, 21):
+            assert nodes[number % 3].call("INCR", "count") == number
+        reboot(nodes[position])
+        cluster.wait_settled()
+        assert cluster.leader().call("INCR", "count") == 21
+        wait_until(lambda: {local_value(node, "count") for node in nodes} == {b"21"})
+
+
+def test_everysec_loses_at_most_the_last_second():
+    with SimulatedServer("--appendfsync", "everysec") as cluster:
+        node = cluster.leader()
+        for _ in range(35):
+            node.call("INCR", "tenths")
+            cluster.advance(0.1)
+        lose_power(node)
+        cluster.start(node)
+        assert 24 <= int(node.call("GET", "tenths")) < 35
