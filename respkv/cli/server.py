@@ -44,6 +44,14 @@ from respkv.node.shared_settings import has_stored_password
 from respkv.system import system
 
 # After a crash, the previous server's HTTP process needs a moment to exit and release its port.
+_NO_MEMORY = (
+    "the server stops because it cannot get more memory or another thread. Raise its limits, and "
+    "start it again; see docs/troubleshooting.md#a-node-dies-at-every-start"
+)
+_NO_DESCRIPTORS = (
+    "the server stops because it has too many open files. Raise the limit (ulimit -n, or "
+    "LimitNOFILE under systemd), and start it again"
+)
 _HTTP_PORT_GRACE_SECONDS = 3.0
 
 
@@ -182,6 +190,22 @@ def _exit_status(run: Callable[[], int], directory: str) -> int:
     except OSError as error:
         logging.getLogger("respkv").critical("%s", _describe_os_error(error, directory))
         return 1
+    except (MemoryError, RuntimeError) as error:
+        advice = _advice_on_shortage(error)
+        if not advice:
+            raise
+        logging.getLogger("respkv").critical("%s", advice, exc_info=advice is _NO_MEMORY)
+        return 1
+
+
+def _advice_on_shortage(error: BaseException | None) -> str:
+    """Return what to do if the machine has caused an error, or one that it followed."""
+    if error is None:
+        return ""
+    if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
+        return _NO_DESCRIPTORS
+    is_short = isinstance(error, MemoryError) or "can't start new thread" in str(error)
+    return _NO_MEMORY if is_short else _advice_on_shortage(error.__context__)
 
 
 def _check_http_port(config: Config) -> None:
@@ -207,6 +231,8 @@ def _check_http_port(config: Config) -> None:
 
 
 def _describe_os_error(error: OSError, directory: str) -> str:
+    if error.errno in (errno.EMFILE, errno.ENFILE):
+        return _NO_DESCRIPTORS
     if error.filename is None:
         return str(error)
     problem = f"{error.filename}: {error.strerror}"

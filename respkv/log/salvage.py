@@ -155,6 +155,7 @@ def plan_salvage(
         plan.next_lsn = max([plan.next_lsn, *[batch.lsn + 1 for batch in plan.dropped]])
         plan.lines.append("kept: nothing of the log, whose start is lost")
     plan.lines += [f"kept: partition {mark.partition} snapshot {mark.index}" for mark in plan.marks]
+    plan.lines.append("lost: any writes in the part of the log that cannot be read")
     for batch in plan.dropped:
         plan.lines.append(f"dropped: batch {batch.lsn}")
         try:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.config.tokenizer import to_bytes
-from respkv.log.apply_marks import CRASHES
+from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from respkv.node.node import Node
 from respkv.replica.apply import transaction
 from respkv.replica.replica import Replica
@@ -22,6 +22,7 @@ class ApplyWatch:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._skips: set[tuple[int, int]] = set()  # the partitions and entries that are reported
+        self._listed: list[str] = []  # those that the alarm names
         self._internal_errors = transaction.internal_errors
 
     def tick(self) -> None:
@@ -33,11 +34,7 @@ class ApplyWatch:
             for index, commands in replica.poison.skipped.items():
                 if (replica.partition, index) not in self._skips:
                     self._skips.add((replica.partition, index))
-                    alarms.report(
-                        SKIPPED,
-                        f"entry {index} of partition {replica.partition} crashed every node that "
-                        f"ran it, and was skipped. These commands have no effect: {commands}",
-                    )
+                    self._report_skip(f"entry {index} of partition {replica.partition}: {commands}")
         if self._internal_errors != transaction.internal_errors:
             self._internal_errors = transaction.internal_errors
             alarms.report(
@@ -55,29 +52,45 @@ class ApplyWatch:
         else:
             alarms.clear(OUTVOTED)
 
+    def _report_skip(self, skip: str) -> None:
+        alarms = self._node.alarms
+        self._listed = [*self._listed, skip] if SKIPPED in alarms.active else [skip]
+        alarms.report(
+            SKIPPED,
+            "these commands crashed every node that ran them, and were skipped, so they have no "
+            f"effect: {'; '.join(self._listed)}",
+        )
+
     def _watch_stuck(self, replicas: list[Replica]) -> None:
         node, message = self._node, ""
         for replica in replicas:
             refusals = replica.refusals
             if replica.poison.is_stuck and replica.poison.commands:
-                message = _describe(replica)
+                message = _describe(replica, node.config["port"])
                 refusals.refuse_all(to_bytes(f"LOADING {message}"))
             elif refusals.busy.startswith(_STUCK_ERROR):
                 refusals.refuse_all(b"")
         if message:
             node.alarms.set(STUCK, message, blocks_serving=True)
             node.readiness.wait(STUCK, message)
-        elif STUCK in node.alarms.active:
+        elif STUCK in node.alarms.active and not any(map(_tries_again, replicas)):
             node.alarms.clear(STUCK)
             node.readiness.end_wait()
 
 
-def _describe(replica: Replica) -> str:
+def _tries_again(replica: Replica) -> bool:
+    index: int = replica.poison.marks[POISON_INDEX]
+    return index == replica.applied_index + 1 <= replica.raft.commit_index
+
+
+def _describe(replica: Replica, port: int) -> str:
     poison, partition = replica.poison, replica.partition
     option = f" --partition {partition}" if partition else ""
+    option += f" --port {port}" if port not in (0, 6379) else ""
     return (
         f"The process has crashed {poison.marks[CRASHES]} times in entry {poison.halted_before} of "
         f"partition {partition}: {poison.commands}. A client may have been told that this "
         "succeeded, so the node keeps trying. Give it more memory, or more time to start. To "
-        f"discard these commands instead, run: respkv skip-entry {poison.halted_before}{option}"
+        "discard these commands instead, run on its host: "
+        f"respkv skip-entry {poison.halted_before}{option}"
     )

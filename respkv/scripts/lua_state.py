@@ -5,7 +5,7 @@ return a plain value, or False followed by a kind and its values; `redis.lua` de
 
 When Lua runs out of memory it aborts the script with a longjmp, which must not cross a Python
 frame. The memory limit therefore leaves headroom for small replies, and is lifted while a large
-reply is passed to Lua.
+reply is passed to Lua. For the same reason, the machine's memory is checked before it runs out.
 """
 
 import logging
@@ -22,6 +22,7 @@ from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
+from respkv.scripts.machine_memory import require_memory
 from respkv.scripts.native_json import NativeDecoder
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
@@ -35,6 +36,9 @@ logger = logging.getLogger(__name__)
 MEMORY_MAX: Final = 512 << 20  # memory limit of a script: filling it takes half a second
 HEADROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
 SMALL_BYTES: Final = 16 << 20  # a reply of fewer bytes is small
+CHECKED_BYTES: Final = 32 << 10  # the machine's memory is checked before a reply of this size
+CHECKPOINTS_PER_CHECK: Final = 16  # and regularly, for the smaller ones
+SPARE_BYTES: Final = 4 << 20  # which such a check leaves
 IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
 SOURCE_BYTES_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
 COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
@@ -106,6 +110,7 @@ class LuaState:
             b"more": self._more,
             b"restrict": self._restrict,
             b"look": self._checkpoint,
+            b"lacks_memory": self._lacks_memory,
             b"grown": self._grown,
             b"registered": self._register,
             b"is_known": _is_known,
@@ -233,6 +238,8 @@ class LuaState:
             return run(*arguments)
         except Exception as error:  # a failure of Lua itself: script errors are in the result
             self.is_broken = True
+            if isinstance(error, MemoryError):
+                self._lacks_memory()
             raise CommandError(KILLED if self._must_abort else NO_MEMORY) from error
         finally:
             self._is_running = False
@@ -290,6 +297,7 @@ class LuaState:
         try:
             reply = self._caller.call(argv)
             if isinstance(reply, bytes) and len(reply) < SMALL_BYTES:
+                _make_sure_of(len(reply))
                 return reply
             if is_exact_integer(reply):
                 return reply
@@ -324,6 +332,7 @@ class LuaState:
         if type(reply) is list and set(map(type, reply)) <= {bytes}:
             size = sum(map(len, reply))
             if len(reply) <= PORTION and size < SMALL_BYTES:
+                _make_sure_of(size)
                 return False, True, *reply
             self._lift(size)
             self._pending = iter(reply)
@@ -333,6 +342,7 @@ class LuaState:
             self._checkpoint()  # an abort may have been requested meanwhile
         size = sum([len(word) for word in words if type(word) is bytes])
         if len(words) <= PORTION and size < SMALL_BYTES:
+            _make_sure_of(size)
             return False, b"words", *words
         self._lift(size)
         self._pending = iter(words)
@@ -353,7 +363,17 @@ class LuaState:
         """Lift the memory limit for a reply of `size` bytes, until Lua calls `restrict`."""
         if self.memory_bytes() + size > MEMORY_MAX:
             raise CommandError(NO_MEMORY)
+        _make_sure_of(size)
         self._runtime.set_max_memory(0)
+
+    def _lacks_memory(self) -> bool:
+        """After a failed allocation, return whether the machine is to blame; that stops the node."""
+        try:
+            require_memory(max(MEMORY_MAX - self.memory_bytes(), SPARE_BYTES))
+        except MemoryError as error:
+            self.failure, self._must_abort = error, True
+            return True
+        return False
 
     def _restrict(self) -> None:
         self._runtime.set_max_memory(MEMORY_MAX + HEADROOM_BYTES, total=True)
@@ -369,8 +389,8 @@ class LuaState:
         if self._loaded and self._keyspace.node.command_stats.clock() > self._load_until:
             self._must_abort = True
             return True
+        self._checkpoints += 1
         if self._is_inline_read:
-            self._checkpoints += 1
             if self._checkpoints <= READ_CHECKPOINTS_MAX:
                 return False
             self.failure = ScriptTooSlow()
@@ -379,6 +399,8 @@ class LuaState:
         keyspace = self._keyspace
         db, applying = keyspace.db_index, keyspace.context.applying
         try:
+            if self._checkpoints % CHECKPOINTS_PER_CHECK == 0:
+                require_memory(SPARE_BYTES)
             self._must_abort = preemption.checkpoint()
         except BaseException as error:
             self.failure = error
@@ -415,6 +437,12 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )
+
+
+def _make_sure_of(size: int) -> None:
+    """Raise MemoryError if Lua could not copy a reply of this size."""
+    if size >= CHECKED_BYTES:
+        require_memory(size + SPARE_BYTES)
 
 
 def _is_known(count: int, name: Any, subcommand: Any) -> bool:

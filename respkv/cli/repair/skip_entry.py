@@ -11,8 +11,12 @@ from respkv.remote.errors import ToolError
 
 POLL_SECONDS: Final = 0.1
 _NEXT_STEP: Final = (
-    "The entry is not skipped yet. Start the node, and a majority of the partition's replicas, and "
-    "run this command again. While one of them can apply the entry, it is not skipped"
+    "Start the node and a majority of the partition's replicas, and run this command again to "
+    "learn the outcome. While one of them can apply the entry, it is not skipped"
+)
+_UNKNOWN: Final = (
+    "The node may have got the request, so the entry may be skipped; the node's log then says so. "
+    "The request lapses 2 s from now. "
 )
 
 
@@ -42,10 +46,11 @@ def _run(options: argparse.Namespace) -> int:
 
 def _skipped_commands(options: argparse.Namespace) -> str:
     """Keep approving the skip. The node may be in another attempt, or restarting after one."""
-    deadline = time.monotonic() + options.timeout
+    deadline, outcome = time.monotonic() + options.timeout, "The node has not got the request. "
     while True:
         try:
             with options.target.connect() as client:
+                outcome = _UNKNOWN
                 argv = "RESPKV.SKIP", str(options.partition), str(options.index)
                 commands: str = client.call_text(*argv)
                 return commands
@@ -53,5 +58,5 @@ def _skipped_commands(options: argparse.Namespace) -> str:
             if isinstance(error, Refused) and "TRYAGAIN" not in str(error):
                 raise
             if time.monotonic() > deadline:
-                raise ToolError(f"{error}. {_NEXT_STEP}") from None
+                raise ToolError(f"{error}. {outcome}{_NEXT_STEP}") from None
         time.sleep(POLL_SECONDS)

@@ -8,6 +8,11 @@ from respkv.config.extras import install_command
 from respkv.search.indexer import NewIndex
 
 SWITCH_SECONDS: Final = 0.0002
+NOT_LOADED: Final = b"ERR this node could not load the libraries for search"
+_RETRY_ADVICE: Final = (
+    b"It keeps trying. If that does not help, give it more memory and file descriptors, reinstall "
+    b"respkv[search], and restart it"
+)
 
 
 def import_index() -> NewIndex | bytes:
@@ -21,6 +26,8 @@ def import_index() -> NewIndex | bytes:
         from respkv.search.index.index import Index
     except Exception as error:  # numpy raises RuntimeError on a processor that it does not support
         cause = str(error).strip().partition("\n")[0]
+        if isinstance(error, (OSError, MemoryError, SystemError)) or type(error) is ImportError:
+            return b"%b (%b). %b" % (NOT_LOADED, (cause or repr(error)).encode(), _RETRY_ADVICE)
         return (
             f"ERR this node cannot search without the extra respkv[search] ({cause}). Run "
             f"{install_command('search')}, and restart the node"

@@ -3,11 +3,12 @@
 import logging
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import IndexMemory
-from respkv.node.search.extra import import_index
+from respkv.node.search.extra import NOT_LOADED, import_index
 from respkv.node.search.saved_indexes import SavedIndexes
 from respkv.replica.runtime import Runtime
 from respkv.search.aggregation.cursors import Cursors
@@ -15,6 +16,8 @@ from respkv.search.indexer import FreeSome, Indexer, LocalIndex, NewIndex
 from respkv.steps import Prefetch, Steps
 
 logger = logging.getLogger("respkv")
+
+IMPORT_RETRY_MS: Final = 2_000  # after a fault of the machine
 
 
 class Indexing:
@@ -37,6 +40,7 @@ class Indexing:
         self._stepped = stepped
         self._saved = saved
         self._is_running = False
+        self._import_after_ms = 0
 
     def indexer_of(self, keyspace: Keyspace) -> Indexer:
         """Return the indexer of the node's keyspace, which has collected all changes.
@@ -73,14 +77,17 @@ class Indexing:
         if self._is_running or not (self.indexer or self._keyspace().indexes.by_name):
             return
         self._is_running = True
-        if self.index_class is None:
+        known, now_ms = self.index_class, self._runtime.monotonic_ms()
+        may_pass = isinstance(known, bytes) and known.startswith(NOT_LOADED)
+        if known is None or (may_pass and now_ms >= self._import_after_ms):
+            self._import_after_ms = now_ms + IMPORT_RETRY_MS
             self._runtime.run_blocking(self._import, lambda _: self._resume())
         else:
             self._resume()
 
     def _import(self) -> None:
-        self.index_class = import_index()
-        if isinstance(self.index_class, bytes):
+        before, self.index_class = self.index_class, import_index()
+        if isinstance(self.index_class, bytes) and self.index_class != before:
             logger.warning("%s", self.index_class.removeprefix(b"ERR ").decode())
 
     def _resume(self) -> None:

@@ -9,15 +9,16 @@ from respkv.replica.protocol.forward import commands_of
 from respkv.storage.damage import SHOWN_KEY_BYTES_MAX, shown_key
 
 KINDS_MAX: Final = 8
+KEYS_MAX: Final = 4  # of each command
 LINES_MAX: Final = 200_000  # of RESP; reading this many takes about 0.1 s
 _FRAMING: Final = (b"MULTI", b"EXEC", b"SELECT", b"RESPKV.AUTHOR", b"RESPKV.WATCHED")
 
 
 def summary_of(entry: Entry) -> str:
-    """Return text such as "SET 'order', 15 x SORT 'prices'": each command with its first key."""
+    """Return text such as "SET 'order', 15 x SORT 'prices'": the commands and their first keys."""
     payload = commands_of(entry) if entry.kind in (COMMANDS, FORWARDED) else b""
     counts: Counter[bytes] = Counter()
-    keys: dict[bytes, bytes] = {}
+    keys: dict[bytes, dict[bytes, None]] = {}
     at = lines = 0
     while at < len(payload) and lines < LINES_MAX:
         count, at = _header(payload, at)
@@ -33,8 +34,8 @@ def summary_of(entry: Entry) -> str:
             counts[name] += 1
             command = lookup(name)
             if command is not None and command.keys[0] == 1:
-                keys.setdefault(name, words[-1])
-    parts = [_part(name, count, keys.get(name)) for name, count in counts.items()]
+                keys.setdefault(name, {})[words[-1]] = None
+    parts = [_part(name, count, list(keys.get(name, ()))) for name, count in counts.items()]
     has_more = at < len(payload) or len(parts) > KINDS_MAX
     return ", ".join(parts[:KINDS_MAX] + ["and more"] * has_more) or "no command"
 
@@ -45,6 +46,9 @@ def _header(payload: bytes, at: int) -> tuple[int, int]:
     return int(payload[at + 1 : end]), end + 2
 
 
-def _part(name: bytes, count: int, key: bytes | None) -> str:
-    times = f"{count:,} x " if count > 1 else ""
-    return times + name.decode(errors="replace") + ("" if key is None else f" {shown_key(key)}")
+def _part(name: bytes, count: int, keys: list[bytes]) -> str:
+    words = [f"{count:,} x"] * (count > 1) + [name.decode(errors="replace")]
+    words += map(shown_key, keys[:KEYS_MAX])
+    if len(keys) > KEYS_MAX:
+        words.append(f"and {len(keys) - KEYS_MAX:,} more")
+    return " ".join(words)

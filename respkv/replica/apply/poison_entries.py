@@ -34,7 +34,8 @@ CRASHES_MAX: Final = 2  # a single crash may have another cause, such as a kill
 REPORT_TICKS: Final = 5
 TRANSFER_TICKS: Final = 20
 REQUEST_TICKS: Final = 20  # then a leader resigns, which cancels its request to skip an entry
-APPROVAL_TICKS: Final = 100  # for which an operator's approval of a skip holds
+APPROVAL_TICKS: Final = 20  # for which an operator's approval of a skip holds
+CONFIRM_TICKS: Final = 5  # for the operator to learn of the skip, as the next entry may crash too
 # The wait before the next attempt grows by this much with each crash.
 RETRY_TICKS: Final = 100
 RETRY_STEPS_MAX: Final = 3
@@ -66,6 +67,7 @@ class PoisonEntries:
         self._ticks = 0
         self._request_ticks = 0
         self._approval_ticks = 0
+        self._confirm_ticks = 0
 
     # --- marks -------------------------------------------------------------------------------
 
@@ -174,6 +176,8 @@ class PoisonEntries:
     def allowed(self, entry: Entry) -> Entry | None:
         """Return the entry to apply, without its payload if voided; None: the replica must wait."""
         index, raft = entry.index, self._raft
+        if self._confirm_ticks:
+            return None
         if self.is_stuck and index == self.halted_before and not self.commands:
             self.commands = summary_of(entry)
         voided_by = raft.voids.get(index, 0)
@@ -182,6 +186,7 @@ class PoisonEntries:
                 return None
             self.skipped[index] = summary_of(entry)
             if self.halted_before == index:  # a halt before a later entry stays in effect
+                self._confirm_ticks = CONFIRM_TICKS if self._approval_ticks else 0
                 self._resume()
             logger.warning(
                 "partition %d: entry %d is skipped: %s", self._partition, index, self.skipped[index]
@@ -214,6 +219,9 @@ class PoisonEntries:
     def tick(self) -> bool:
         """Report a halt or, as the leader, try to end it; return whether there may be new work."""
         raft = self._raft
+        if self._confirm_ticks:
+            self._confirm_ticks -= 1
+            return True
         if not self.halted_before:
             return False
         self._ticks += 1

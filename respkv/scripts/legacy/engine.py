@@ -13,7 +13,8 @@ from respkv.scripts import shebang
 from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.legacy.calls import Calls, Outgrown
 from respkv.scripts.legacy.conversions import Words
-from respkv.scripts.legacy.lua_state import LuaState, require_memory
+from respkv.scripts.legacy.lua_state import LuaState
+from respkv.scripts.machine_memory import require_memory
 from respkv.wire.reply import Reply
 
 COMMON_MEMORY_MAX: Final = 64 << 20  # bytes

@@ -18,6 +18,7 @@ from respkv.scripts.legacy.cjson_settings import Settings
 from respkv.scripts.legacy.conversions import Lua, argument
 from respkv.scripts.legacy.libraries import libraries, new_cjson
 from respkv.scripts.legacy.tail_calls import without_tail_calls
+from respkv.scripts.machine_memory import require_memory
 from respkv.system import system
 
 logger = logging.getLogger(__name__)
@@ -172,15 +173,6 @@ class LuaState:
     def _no_memory(self) -> None:
         if self._calls is not None:
             self._calls.failure = Outgrown()
-
-
-def require_memory(size_bytes: int) -> None:
-    """Raise MemoryError unless the machine can allocate this much. No page is touched.
-
-    Lua reports its own limit and a failed allocation alike. Only the limit is the same on every
-    replica, so a script's result may blame it only if the machine has room for all that it allows.
-    """
-    bytes(size_bytes)
 
 
 @cache

@@ -24,7 +24,7 @@ local function end_pcall(ok, problem, ...)
   if ok then
     return ok, problem, ...
   end
-  check()
+  check(problem)
   if problem == "not enough memory" then
     charge(5000)
   end
@@ -43,7 +43,7 @@ end
 
 local function end_checked(ok, ...)
   if not ok then
-    check()
+    check((...))
   end
   return ok, ...
 end
@@ -57,6 +57,7 @@ function base.xpcall(...)
     if is_stopped() then -- nothing would ever interrupt the handler
       return problem
     end
+    check(problem)
     return handler(problem)
   end))
 end
@@ -230,7 +231,7 @@ local function compile(read, name)
     end
     return piece
   end, name)
-  check()
+  check(problem)
   if chunk then
     setfenv(chunk, environment)
   end
@@ -271,6 +272,9 @@ function base.loadstring(...)
   end
   charge(#text / 4)
   local chunk, problem = loadstring(text, name or text)
+  if problem then
+    check(problem)
+  end
   return chunk and setfenv(chunk, environment), problem
 end
 

@@ -66,6 +66,7 @@ function strings.rep(...)
   if #text * number <= PIECE then
     return rep(text, number)
   elseif #text * number > guard.memory_max then
+    guard.is_at_limit = true
     complain("not enough memory")
   end
   local out, left = {}, number

@@ -6,7 +6,7 @@
 
 local host, items = ...
 
-local clock, floor, newproxy = os.clock, math.floor, newproxy
+local clock, floor, newproxy, sub = os.clock, math.floor, newproxy, string.sub
 local error, getinfo, gcinfo, getmetatable, rawget, setmetatable, sethook, type
   = error, debug.getinfo, gcinfo, getmetatable, rawget, setmetatable, debug.sethook, type
 
@@ -24,6 +24,7 @@ local due = 0 -- instructions charged for C functions since the last checkpoint
 local steps, began = STEPS, nil -- checkpoint interval; its start time, if much memory is in use
 local is_hurried = false -- the next instruction runs a checkpoint
 local STOP = {}
+local NO_MEMORY = "not enough memory"
 
 local function stop()
   if not stopped then
@@ -97,8 +98,16 @@ function guard.charge(amount)
   end
 end
 
--- Re-raises a pending abort; every function that catches errors calls this.
-function guard.check()
+-- Re-raises a pending abort, and aborts if the machine has failed an allocation. Every function that
+-- catches errors calls this.
+function guard.check(problem)
+  if type(problem) == "string" and sub(problem, -#NO_MEMORY) == NO_MEMORY then
+    local is_at_limit = guard.is_at_limit -- the sandbox has refused, without allocating
+    guard.is_at_limit = false
+    if not is_at_limit and host.lacks_memory() then
+      stopped = true
+    end
+  end
   if stopped then
     error(STOP, 0)
   end
@@ -132,7 +141,7 @@ function guard.check_memory()
   if gcinfo() > FULL_KIB then
     collectgarbage("step", 10000)
     if gcinfo() > FULL_KIB then
-      error("not enough memory", 0)
+      error(NO_MEMORY, 0)
     end
   end
 end

@@ -128,9 +128,11 @@ local function finish(ok, result)
   if ok then
     return replies.result(result)
   elseif type(result) ~= "table" then
+    guard.check(result)
     return "failed", "ERR " .. tostring(result), "", ""
   end
   local text = rawget(result, "err")
+  guard.check(text)
   return "failed", type(text) == "string" and text or "ERR unknown error",
     rawget(result, "source") or "", rawget(result, "line") or ""
 end
@@ -142,6 +144,8 @@ local function end_finish(ok, ...)
   elseif ok then
     return ...
   end
+  pcall(guard.check, (...)) -- Python raises what this finds
+  guard.begin()
   return "words", true, "err", "ERR " .. tostring((...))
 end
 

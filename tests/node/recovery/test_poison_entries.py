@@ -38,6 +38,28 @@ def test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped(mode, error)
             assert not alarms(node)
 
 
+def test_the_alarm_names_the_keys_of_every_skipped_entry():
+    with faulty(SimulatedServer) as (cluster, faults):
+        node, faults.short = cluster.leader(), cluster.nodes
+        for keys in ("ab", "cdefgh"):
+            node.pipeline("MULTI", *[f"SET {key} hungry" for key in keys], "EXEC")
+            faults.supervise(3)
+        alarm = alarms(node)["entry_skipped"]
+        assert "2 x SET 'a' 'b';" in alarm
+        assert "6 x SET 'c' 'd' 'e' 'f' and 2 more" in alarm
+
+
+def test_an_operator_learns_of_a_skip_although_the_next_entry_crashes_too():
+    with faulty(SimulatedServer) as (cluster, faults):
+        node = cluster.leader()
+        assert [pay(node), pay(node)] == [[100, b"OK"], [200, b"OK"]]
+        node.kill()
+        faults.short = [node]
+        faults.supervise(3)
+        index = stuck_entry(node)
+        wait_until(lambda: isinstance(node.call("RESPKV.SKIP", "0", index), bytes))
+
+
 def test_a_partition_of_a_cluster_skips_its_entry():
     with faulty(SimulatedCluster) as (cluster, faults):
         faults.short = cluster.nodes
