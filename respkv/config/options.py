@@ -255,8 +255,16 @@ _OPTIONS: Final = (
         "128mb",
         parsers.size(),
         True,
-        "memory for recently used values; the others are read from the data directory. A container's "
-        "memory limit may lower the default",
+        "memory for recently used values; the others are read from the data directory. A memory "
+        "limit may lower the default, and shrinks the cache when memory is short",
+    ),
+    Option(
+        "memory-limit",
+        "0",
+        parsers.size_or_zero(81 << 20, 1 << 50),
+        True,
+        "memory that the server must fit into, at least 81mb, for all its processes together; a "
+        "lower limit of its control group wins, and 0 leaves only that",
     ),
     Option(
         "disable-thp",

@@ -78,6 +78,18 @@ def size(low: int = 0, high: int = UINT64_MAX) -> Callable[[str], int]:
     return parse
 
 
+def size_or_zero(low: int, high: int) -> Callable[[str], int]:
+    """Return a parser for a byte count in a range, or 0 for none."""
+
+    def parse(text: str) -> int:
+        number = size()(text)
+        if number and not low <= number <= high:
+            raise ValueError(f"argument must be 0, or between {low} and {high} inclusive")
+        return number
+
+    return parse
+
+
 @dataclass(frozen=True)
 class AutoSize:
     """A size that the server chooses. CONFIG GET prints the minimum, as clients expect a number."""

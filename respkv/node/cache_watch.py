@@ -36,11 +36,13 @@ CHANGE_FACTOR: Final = 1.3  # a smaller change of the estimate leaves the advice
 REMEMBERED_SECONDS: Final = 3_600  # advice that returns sooner is not logged again
 
 
-def memory_beside(cache_bytes: int) -> int:
-    """Return the memory that this process can have for a cache that now takes `cache_bytes`."""
+def memory_beside(cache_bytes: int, limit_bytes: int = 0) -> int:
+    """Return the memory that this process can have for a cache that now takes `cache_bytes`.
+
+    Without `limit_bytes`, the limit is the machine's memory.
+    """
     other_bytes = max(system.resident_bytes() - cache_bytes, 0)
-    limit_bytes = system.group_memory_limit() or system.memory_bytes()
-    return int(MEMORY_SHARE_MAX * limit_bytes) - other_bytes
+    return int(MEMORY_SHARE_MAX * (limit_bytes or system.memory_bytes())) - other_bytes
 
 
 class CacheWatch:

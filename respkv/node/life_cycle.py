@@ -24,7 +24,7 @@ from respkv.node.damage_watch import DamageWatch
 from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.timeouts import close_due
-from respkv.node.host.memory_limit import MemoryLimit
+from respkv.node.host.memory_limit import HostMemory, MemoryLimit
 from respkv.node.info.stats import take_sample
 from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
@@ -37,7 +37,6 @@ from respkv.node.runtime.packer import packing
 from respkv.node.search.saved_indexes import SavedIndexes
 from respkv.node.search.scheduler import SearchScheduler
 from respkv.node.shared_settings import FILE as SETTINGS_FILE
-from respkv.replica.admission import PENDING_BYTES_MAX
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
@@ -70,7 +69,7 @@ class Environment(NamedTuple):
     run_id: str
     login_token: str
     clock: Callable[[], float]  # times commands, in seconds
-    memory_limit_bytes: int = 0  # 0: none
+    memory: HostMemory = HostMemory()
     saved_indexes: SavedIndexes | None = None
     segment_bytes: int = SEGMENT_BYTES
 
@@ -102,10 +101,9 @@ class LifeCycle:
         self._is_writing_backup_state = False
         self.is_stopping = False
         self._synced_ms = 0  # when `everysec` last began a sync
-        memory_limit = MemoryLimit(config, environment.memory_limit_bytes)
         storage = runtime.storage = NodeStorage(fs, directory)
-        storage.trim_cache(config["cache-memory"])
-        storage.pending_bytes_max = memory_limit.buffer_bytes(PENDING_BYTES_MAX)
+        memory_limit = MemoryLimit(config, environment.memory, runtime)
+        storage.budget.on_pinned = partial(runtime.call_soon, self._fit_memory)
         self.node = node = Node(
             config, self, loop, runtime, environment.run_id, environment.clock, memory_limit
         )
@@ -237,6 +235,7 @@ class LifeCycle:
         except LogDamaged as damage:
             raise self._explained(damage) from None
         self._synced_ms = runtime.monotonic_ms()
+        self._fit_memory()  # before the replay fills the cache
         runtime.run_waits(self._ticking())
         runtime.run_waits(packing(node.replicas, node.memory, runtime))
         runtime.run_waits(self._becoming_ready())
@@ -299,7 +298,7 @@ class LifeCycle:
             while replica.proposals.done_serial < serial:
                 yield LOADING_POLL_SECONDS
         self._disk_space.tick()  # the first write may need all of the disk
-        node.memory_limit.tick(node.replicas(), node.memory)
+        self._fit_memory()
 
     def _ready(self) -> None:
         node = self.node
@@ -366,11 +365,16 @@ class LifeCycle:
         is_long = runtime.wal.bytes_held() > log_limit(config, runtime.wal) // 2
         runtime.turn_seconds = SLOW_TURN_SECONDS if is_long and not node.loading else 0.0
         node.checkpoints.tick(is_replaying=node.loading and self.cluster is None)
-        node.memory_limit.tick(node.replicas(), node.memory)
-        runtime.storage.tick(config["cache-memory"])
+        if ticks % TICKS_PER_SECOND == 0:
+            node.memory_limit.read_group_limit()
+        self._fit_memory()
+        runtime.storage.tick(node.memory_limit.cache_bytes_max)
         # A fast writer fills a segment within a second. A full disk is retried once a second.
         if (ticks % TICKS_PER_SECOND == 0 or not runtime.wal.full) and not self.is_stopping:
             self._disk_space.replenish_spares()
+
+    def _fit_memory(self) -> None:
+        self.node.memory_limit.fit(self.node.replicas, self.node.memory)
 
     def _tick_backups(self) -> None:
         """Trim the log that is kept for backups, and write their state on a thread."""

@@ -18,7 +18,7 @@ from respkv.log.files import FileSystem
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.hash_logins import Credentials
-from respkv.node.cache_watch import CacheWatch
+from respkv.node.cache_watch import CacheWatch, memory_beside
 from respkv.node.frontend.connection import Connection
 from respkv.node.host.heap import HeapTrimmer
 from respkv.node.host.http_process import HttpProcess
@@ -26,7 +26,7 @@ from respkv.node.host.huge_pages import keep_using_huge_pages
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
-from respkv.node.host.memory_limit import unevictable_bytes
+from respkv.node.host.memory_limit import HostMemory, unevictable_bytes
 from respkv.node.host.open_files import fit_clients, record_files_max
 from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
@@ -78,7 +78,7 @@ class Process(LifeCycle):
             run_id=secrets.token_hex(20),
             login_token=secrets.token_hex(32),
             clock=time.perf_counter,
-            memory_limit_bytes=system.group_memory_limit(),
+            memory=HostMemory(system.group_memory_limit, system.resident_bytes, system.trim_heap),
             saved_indexes=SavedIndexes(runtime, directory),
         )
         super().__init__(config, environment)
@@ -86,8 +86,14 @@ class Process(LifeCycle):
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         self._exports = ExportProcesses(storage.volume, self.spawn, node.checkpoints)
         self._heap = HeapTrimmer()
-        self._cache_watch = CacheWatch(storage.budget, time.monotonic, time.thread_time)
+        self._cache_watch = CacheWatch(
+            storage.budget, time.monotonic, time.thread_time, self._memory_for_cache
+        )
         self._sentinel = SentinelPort(node)
+
+    def _memory_for_cache(self, cache_bytes: int) -> int:
+        limit = self.node.memory_limit
+        return min(memory_beside(cache_bytes, limit.share_bytes()), limit.cache_room_bytes())
 
     def _connection(self) -> Any:
         return Connection(self.node)

@@ -82,9 +82,9 @@ class NodeStorage:
             if owner is not None and owner not in partitions:
                 self.volume.fs.remove(self.volume.path(name))
 
-    def trim_cache(self, limit_bytes: int) -> None:
-        """Approach `cache-memory` by one step; call it between turns."""
-        least = self.budget.used_bytes - SHRUNK_BYTES_MAX
+    def trim_cache(self, limit_bytes: int, step_bytes: int = SHRUNK_BYTES_MAX) -> None:
+        """Approach the cache's limit by one step; call it between turns."""
+        least = self.budget.used_bytes - step_bytes
         self.budget.limit_bytes = min(
             max(limit_bytes, min(least, self.budget.limit_bytes)), UNLIMITED - 1
         )

@@ -13,6 +13,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.cache.cache import PAGE_BYTES
 from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.host.memory_limit import HostMemory
 from respkv.node.life_cycle import Environment, LifeCycle
 from respkv.node.node import Node
 from respkv.replica.protocol.codec import PeerMessage
@@ -87,6 +88,7 @@ class SimulatedProcess(LifeCycle):
             run_id=f"{host.id}",
             login_token=f"token of {host.id}.{host.incarnation}",
             clock=float,
+            memory=HostMemory(lambda: host.group_memory_limit, scale=host.memory_scale),
             segment_bytes=SEGMENT_BYTES,
         )
         super().__init__(host.config, environment)
@@ -129,6 +131,8 @@ class Machine(Host):
         self.number = number  # the member number; changes when the node is replaced
         self.stopped = False  # permanently
         self.incarnation = 0
+        self.group_memory_limit = 0  # in bytes, as of a control group; 0: none
+        self.memory_scale = 1  # under a memory limit, the next process has this fraction for data
         self.bootstrap_error = ""  # why bootstrap is not complete
         self.life_cycle: SimulatedProcess
         self.node: Node

@@ -2,6 +2,9 @@
 
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
+from typing import Final
+
+_ABSENT: Final = (FileNotFoundError, NotADirectoryError, PermissionError)
 
 
 def cgroup_memory_limits(root: Path = Path("/")) -> list[int]:
@@ -9,10 +12,13 @@ def cgroup_memory_limits(root: Path = Path("/")) -> list[int]:
 
     A container may have its own group at the mount point, whatever path the kernel reports. That
     case needs no code of its own, because the mount point is the last of the ancestors.
+
+    Raises:
+        OSError: a file exists, but cannot be read at the moment.
     """
     try:
         lines = (root / "proc/self/cgroup").read_text(errors="surrogateescape").splitlines()
-    except OSError:
+    except _ABSENT:
         return []
     limits = []
     for line in lines:
@@ -24,8 +30,24 @@ def cgroup_memory_limits(root: Path = Path("/")) -> list[int]:
         else:
             continue
         mount, group = root / "sys/fs/cgroup" / controllers, PurePosixPath(path.lstrip("/"))
-        for each in (group, *group.parents):
+        directories = [mount / each for each in (group, *group.parents)]
+        for directory in directories:
             for name in names:
-                with suppress(OSError, ValueError):  # a group without a limit has "max"
-                    limits.append(int((mount / each / name).read_bytes()))
+                with suppress(*_ABSENT, ValueError):  # a group without a limit has "max"
+                    limits.append(int((directory / name).read_bytes()))
+        if controllers:
+            limits += _inherited_limit(directories)
     return limits
+
+
+def _inherited_limit(directories: list[Path]) -> list[int]:
+    """Return the limit that version 1 reports for the innermost visible group, if there is one.
+
+    It includes the ancestors that a container cannot see, such as its task on ECS. Version 2 has no
+    such figure.
+    """
+    for directory in directories:
+        with suppress(*_ABSENT, ValueError):
+            lines = map(bytes.split, (directory / "memory.stat").read_bytes().splitlines())
+            return [int(each[-1]) for each in lines if each[:1] == [b"hierarchical_memory_limit"]]
+    return []

@@ -41,6 +41,7 @@ class Linux(Posix):
     nowait_flag = getattr(os, "RWF_NOWAIT", 0)
     has_sync_process = True
     _wants_huge_pages = True
+    _group_limit = 0
 
     def allocate(self, fd: int, size: int) -> None:
         os.posix_fallocate(fd, 0, size)
@@ -122,9 +123,10 @@ class Linux(Posix):
             return b""
 
     def group_memory_limit(self) -> int:
-        return min(
-            [each for each in cgroup_memory_limits() if each < self.memory_bytes()], default=0
-        )
+        with suppress(OSError):  # a lack of descriptors or of memory does not lift the limit
+            limits = [each for each in cgroup_memory_limits() if 0 < each < self.memory_bytes()]
+            self._group_limit = min(limits, default=0)
+        return self._group_limit
 
     def share_heap(self) -> None:
         # glibc has up to eight arenas a core, and each keeps its threads' largest freed buffers.

@@ -8,9 +8,10 @@ import time
 
 from respkv.cli.suggestions import parse_options
 from respkv.config import Config
+from respkv.config.options import OPTIONS
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.host.memory_limit import least_limit_bytes
+from respkv.node.host.memory_limit import least_limit_bytes, lower_limit
 from respkv.system import system
 from respkv.system.portable import UNKNOWN_FREE_BYTES
 
@@ -79,8 +80,16 @@ def _check_files() -> _Finding:
     return _Finding("open files allowed", str(limit), advice)
 
 
-def _check_memory() -> _Finding:
-    limit, least = system.group_memory_limit(), least_limit_bytes(Config())
+def _memory_limit(text: str) -> int:
+    try:
+        return int(OPTIONS["memory-limit"].parse(text))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def _check_memory(stated_bytes: int) -> _Finding:
+    limit = lower_limit(system.group_memory_limit(), stated_bytes)
+    least = least_limit_bytes(Config())
     advice = f"raise the limit to at least {least >> 20} MiB" if 0 < limit < least else ""
     return _Finding("memory limit", f"{limit >> 20} MiB" if limit else "none", advice)
 
@@ -111,12 +120,19 @@ def doctor(arguments: list[str]) -> int:
         "--dir", default="respkv-data", help="data directory (default: %(default)s)"
     )
     parser.add_argument("--port", type=int, default=6379, help="server port (default: %(default)s)")
+    parser.add_argument(
+        "--memory-limit",
+        type=_memory_limit,
+        default=os.environ.get("RESPKV_MEMORY_LIMIT", "0"),
+        metavar="SIZE",
+        help="the server's memory-limit (default: RESPKV_MEMORY_LIMIT, or none)",
+    )
     parser.add_argument("--json", action="store_true", help="print the findings as JSON")
     options = parse_options(parser, arguments)
     findings = [
         *_check_directory(options.dir),
         _check_files(),
-        _check_memory(),
+        _check_memory(options.memory_limit),
         _check_clock(),
         _check_port(options.port),
     ]

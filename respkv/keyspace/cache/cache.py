@@ -113,6 +113,9 @@ class CacheBudget:
         # When a collection gets pages, and their size. Tests lower both.
         self.paged_elements: int = ATTACHED_ELEMENTS
         self.page_bytes: int = PAGE_BYTES
+        # `on_pinned` is called once the pinned values have grown by `pinnable_bytes`.
+        self.pinnable_bytes: int = UNLIMITED
+        self.on_pinned: Callable[[], None] | None = None
         self.caches: list[Cache] = []
         self._copied_bytes = 0
         self._hand = 0
@@ -137,6 +140,13 @@ class CacheBudget:
             return True
         self._missed[number & MISSED_MASK] = tag
         return False
+
+    def note_pinned(self, size: int) -> None:
+        """Note that the pinned values have grown by `size`, which may be negative."""
+        self.pinnable_bytes -= size
+        if self.pinnable_bytes < 0 and self.on_pinned is not None:
+            self.pinnable_bytes = UNLIMITED
+            self.on_pinned()
 
     def trim(self) -> None:
         """Evict down to the limit. No running handler may be about to change a value it holds."""
@@ -534,6 +544,7 @@ class Cache:
         size = cached.size if sign > 0 else -cached.size
         if cached.is_pinned:
             self._pinned_bytes += size
+            self.budget.note_pinned(size)
         else:
             self._evictable_bytes += size
             self.budget.used_bytes += size + (CACHED_KEY_BYTES if sign > 0 else -CACHED_KEY_BYTES)

@@ -28,7 +28,7 @@ def memory_doctor(session: Connection, argv: Argv) -> Reply:
     lines = [
         f"Data: about {used} bytes, with a peak of {node.memory.peak_bytes} bytes.",
         f"In memory: {storage['cache_bytes']} bytes of cache (cache-memory is "
-        f"{storage['cache_limit_bytes']}), {storage['cache_pinned_bytes']} of pinned values, and "
+        f"{node.config['cache-memory']}), {storage['cache_pinned_bytes']} of pinned values, and "
         f"{storage['index_bytes']} of index. The other data is on disk.",
         f"Process: {system.resident_bytes()} bytes resident, including Python and buffers.",
         f"Limit: maxmemory is {limit} bytes of data, with policy {node.config['maxmemory-policy']}."

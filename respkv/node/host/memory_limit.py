@@ -1,15 +1,27 @@
-"""Fits a node into the memory limit of its container, or of any other control group.
+"""Fits a node into its memory limit: that of its control group, or `memory-limit` if that is lower.
 
 A process that exceeds the limit is killed, and again at each start if the index is what exceeds it.
+
+The index, the search indexes and the pinned values cannot be evicted, so the cache gets what they
+leave. Writes are refused only when they alone fill the limit. All of these sizes are estimates, and
+memory that the cache frees may not suit what needs it, so `ResidentMemory` checks the process too.
+
+Nothing here affects replicated state: a follower shrinks its cache, and applies every entry.
 """
 
 import logging
-from typing import Final
+from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from respkv.config import Config
 from respkv.config.options import OPTIONS
+from respkv.keyspace.cache.cache import UNLIMITED
+from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.replica.admission import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
+from respkv.replica.node_storage import SHRUNK_BYTES_MAX
 from respkv.replica.replica import Replica
+from respkv.steps import Waits
 
 logger = logging.getLogger("respkv")
 
@@ -19,88 +31,257 @@ HTTP_BYTES: Final = 50 * MIB
 USABLE_BYTES_MIN: Final = 12 * MIB
 SPARE_SHARE: Final = 8  # of the limit: for buffers, checkpoints and fragmentation
 CACHE_SHARE: Final = 3  # of the usable memory, by default
+CACHE_SHARE_MIN: Final = 32  # of the usable memory, which the index may not take
 BUFFER_SHARE: Final = 16  # of the usable memory, for each queue
 UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for existing keys
+PINNED_STEP_BYTES: Final = 2 * MIB  # clients can pin 50 MB within a tick, so this causes a check
+GROWTH_FACTOR: Final = 4  # a step evicts this multiple of the growth, to outpace the writers
+STEP_BYTES_MAX: Final = 32 * MIB
+RELEASE_INTERVAL_MS: Final = 10_000
 
-_OUT_OF_MEMORY: Final = (
-    "OOM command not allowed when the index has filled the memory limit of the server's container "
-    "or cgroup (%d MiB). Delete keys, raise that limit, or lower cache-memory."
+_INDEX_FULL: Final = (
+    "OOM command not allowed when the index has filled the memory limit of the server (%d MiB). "
+    "Delete keys or large values, or raise that limit."
 )
+_PROCESS_FULL: Final = (
+    "OOM command not allowed when the process has filled the memory limit of the server (%d MiB). "
+    "Delete keys or large values, close clients with large buffers, or raise that limit."
+)
+
+
+class HostMemory(NamedTuple):
+    """A machine's memory. The defaults measure nothing, so the simulator is deterministic."""
+
+    group_limit: Callable[[], int] = lambda: 0  # in bytes; 0: none
+    resident_bytes: Callable[[], int] = lambda: 0
+    release: Callable[[], None] = lambda: None  # returns the free heap to the system
+    scale: int = 1  # divides the usable memory, so that the simulator's few keys can fill it
+
+
+class ResidentMemory:
+    """Bounds the cache by the measured size of the process.
+
+    Python reuses the memory of small objects only for small objects, and frees an arena only when
+    it is empty. Evicting 100 MB of small keys may therefore make no room for one large value.
+
+    The marks divide the spare memory. Below the first, the cache may grow. Above the second, it
+    shrinks until the process does. Above the third, writes are refused once the cache is empty.
+    """
+
+    def __init__(self, host: HostMemory) -> None:
+        self.size_bytes = 0
+        self.cache_bytes_max = UNLIMITED
+        self._host = host
+        self._grow_below = self._shrink_above = self._refuse_above = UNLIMITED
+        self._release_bytes = 0
+        self._data_peak_bytes = 0  # since the last release
+        self._release_due_ms = 0
+
+    def set_marks(self, planned_bytes: int, spare_bytes: int) -> None:
+        """Set the size that the process should have at most, and the room above that."""
+        eighth = spare_bytes // 8
+        self._grow_below = planned_bytes + 3 * eighth
+        self._shrink_above = planned_bytes + 4 * eighth
+        self._refuse_above = planned_bytes + 6 * eighth
+        self._release_bytes = eighth
+        self.cache_bytes_max = UNLIMITED
+
+    @property
+    def is_high(self) -> bool:
+        """Whether the cache must shrink."""
+        return self.size_bytes > self._shrink_above
+
+    def measure(self, cache_bytes: int, other_bytes: int, now_ms: int) -> None:
+        """Update `cache_bytes_max`, given the estimates of the cache and of the other data."""
+        data_bytes = cache_bytes + other_bytes
+        self._data_peak_bytes = max(self._data_peak_bytes, data_bytes)
+        self.size_bytes = self._host.resident_bytes()
+        has_freed = self._data_peak_bytes - data_bytes >= self._release_bytes
+        if self.size_bytes > self._grow_below and (has_freed or now_ms >= self._release_due_ms):
+            self._data_peak_bytes, self._release_due_ms = data_bytes, now_ms + RELEASE_INTERVAL_MS
+            self._release()
+        if self.is_high:
+            self.cache_bytes_max = 0
+        elif self.size_bytes < self._grow_below:
+            self.cache_bytes_max = cache_bytes + self._grow_below - self.size_bytes
+        else:
+            self.cache_bytes_max = min(self.cache_bytes_max, cache_bytes + self._release_bytes)
+
+    def is_full(self, was_full: bool) -> bool:
+        """Return whether writes must be refused, given that the cache can free nothing more."""
+        if was_full:
+            return self.size_bytes > (self._shrink_above + self._refuse_above) // 2
+        if self.size_bytes > self._refuse_above:
+            self._release()
+        return self.size_bytes > self._refuse_above
+
+    def _release(self) -> None:
+        self._host.release()
+        self.size_bytes = self._host.resident_bytes()
 
 
 class MemoryLimit:
     """Divides what a node may use between its cache and its index. `limit_bytes` 0: no limit."""
 
-    def __init__(self, config: Config, limit_bytes: int) -> None:
-        """Lower the defaults of `config` that do not fit."""
-        self.limit_bytes = limit_bytes
+    def __init__(self, config: Config, host: HostMemory, runtime: NodeRuntime) -> None:
+        """Lower the defaults of `config` that do not fit, and size the runtime's storage."""
+        self.group_limit_bytes = host.group_limit()
+        self.limit_bytes = 0  # of all nodes of `processes` together
+        self.cache_bytes_max = 0  # `cache-memory`, or less while memory is short
         self.index_bytes_max = 0  # together with the search indexes and the pinned values
         self._config = config
-        self._cache_bytes = -1
-        self._is_full = False
-        self._error = _OUT_OF_MEMORY % (limit_bytes // MIB)
-        self._usable_bytes = max(usable_bytes(config, limit_bytes), USABLE_BYTES_MIN)
-        if not limit_bytes:
+        self._host = host
+        self._runtime = runtime
+        self._resident = ResidentMemory(host)
+        self._usable_bytes = 0
+        self._unevictable_bytes = 0
+        self._divided = (0, 0, -1)  # the limit, the usable memory and `cache-memory`
+        self._is_index_full = False
+        self._is_process_full = False
+        self._is_fitting = False
+        self._refusal = ""
+        self.config_changed()
+        queue = "cluster-peer-queue-bytes"  # the links read it only once
+        config.lower_default(queue, self._buffer_bytes(OPTIONS[queue].default_value()))
+        runtime.storage.trim_cache(self.cache_bytes_max)
+
+    # --- dividing the limit ------------------------------------------------------------------
+
+    def read_group_limit(self) -> None:
+        """Follow a change of the control group's limit, as by `docker update`."""
+        limit_bytes = self._host.group_limit()
+        if limit_bytes != self.group_limit_bytes:
+            self.group_limit_bytes = limit_bytes
+            self.config_changed()
+
+    def config_changed(self) -> None:
+        """Divide the limit again, if it or an option that takes from it has changed."""
+        config, earlier_limit = self._config, self.limit_bytes
+        limit = self.limit_bytes = lower_limit(self.group_limit_bytes, config["memory-limit"])
+        usable = max(usable_bytes(config, limit), USABLE_BYTES_MIN) if limit else UNLIMITED
+        config.lower_default("cache-memory", usable // CACHE_SHARE // MIB * MIB)
+        cache = config["cache-memory"]
+        if (limit, usable, cache) == self._divided:
             return
-        queue = "cluster-peer-queue-bytes"
-        config.lower_default("cache-memory", self._default_cache_bytes())
-        config.lower_default(queue, self.buffer_bytes(OPTIONS[queue].default_value()))
-        if usable_bytes(config, limit_bytes) < USABLE_BYTES_MIN:
+        self._divided = limit, usable, cache
+        self._usable_bytes = usable // self._host.scale
+        self._runtime.storage.pending_bytes_max = self._buffer_bytes(PENDING_BYTES_MAX)
+        if limit:
+            planned = SERVER_BYTES + usable
+            self._resident.set_marks(planned, max(self.share_bytes(), planned) // SPARE_SHARE)
+            self.index_bytes_max = self._usable_bytes - self._least_cache_bytes()
+            self.cache_bytes_max = min(cache, self.cache_room_bytes())
+            self._log_division()
+        else:
+            self.index_bytes_max, self.cache_bytes_max = 0, cache
+            if earlier_limit:
+                logger.info("there is no memory limit now: cache-memory is %dmb", cache // MIB)
+
+    def share_bytes(self) -> int:
+        """Return this node's part of the limit."""
+        nodes: int = max(self._config["processes"], 1)
+        return self.limit_bytes // nodes
+
+    def cache_room_bytes(self) -> int:
+        """Return the most that the cache could take now, whatever `cache-memory` is."""
+        return max(self._usable_bytes - self._unevictable_bytes, self._least_cache_bytes())
+
+    def _least_cache_bytes(self) -> int:
+        cache: int = self._config["cache-memory"]
+        return min(cache, self._usable_bytes // CACHE_SHARE_MIN)
+
+    def _buffer_bytes(self, unlimited_bytes: int) -> int:
+        """Return the size of a queue that has `unlimited_bytes` in a server without a limit."""
+        return min(unlimited_bytes, max(self._usable_bytes // BUFFER_SHARE // MIB, 1) * MIB)
+
+    def _log_division(self) -> None:
+        config, limit = self._config, self.limit_bytes
+        if usable_bytes(config, limit) < USABLE_BYTES_MIN:
             logger.warning(
                 "the memory limit of %d MiB is too low, so the kernel may kill the server: raise it "
                 "to at least %d MiB",
-                limit_bytes // MIB,
+                limit // MIB,
                 least_limit_bytes(config) // MIB,
             )
-
-    def _default_cache_bytes(self) -> int:
-        default: int = OPTIONS["cache-memory"].default_value()
-        return min(default, self._usable_bytes // CACHE_SHARE // MIB * MIB)
-
-    def buffer_bytes(self, unlimited_bytes: int) -> int:
-        """Return the size of a queue that has `unlimited_bytes` in a server without a limit."""
-        if not self.limit_bytes:
-            return unlimited_bytes
-        return min(unlimited_bytes, max(self._usable_bytes // BUFFER_SHARE // MIB, 1) * MIB)
-
-    def config_changed(self) -> None:
-        """Give the index what `cache-memory` leaves, and log that."""
-        cache = self._config["cache-memory"]
-        if not self.limit_bytes or cache == self._cache_bytes:
-            return
-        self._cache_bytes = cache
-        if cache > self._usable_bytes - self._usable_bytes // SPARE_SHARE:
-            cache = self._default_cache_bytes()
+        if config["cache-memory"] > self._usable_bytes:
             logger.warning(
-                "cache-memory %dmb does not fit into the memory limit of %d MiB, so the kernel may "
-                "kill the server once the cache fills: lower it to %dmb, or raise the limit",
-                self._cache_bytes // MIB,
-                self.limit_bytes // MIB,
-                cache // MIB,
+                "cache-memory %dmb does not fit into the memory limit of %d MiB, so the cache gets "
+                "at most %d MiB",
+                config["cache-memory"] // MIB,
+                limit // MIB,
+                self._usable_bytes // MIB,
             )
-        self.index_bytes_max = self._usable_bytes - cache
-        processes = self._config["processes"]
+        processes = config["processes"]
         logger.info(
-            "the memory limit is %d MiB%s: cache-memory is %dmb, and the index may take %d MiB",
-            self.limit_bytes // MIB,
+            "the memory limit is %d MiB%s, from %s: cache-memory is %dmb, and the index may take "
+            "%d MiB, for which the cache shrinks",
+            limit // MIB,
             f", for {processes} nodes" * (processes > 1),
-            self._cache_bytes // MIB,
+            "the control group" if limit == self.group_limit_bytes else "memory-limit",
+            config["cache-memory"] // MIB,
             self.index_bytes_max // MIB,
-            extra={"fields": {"event": "memory_limit", "bytes": self.limit_bytes}},
+            extra={"fields": {"event": "memory_limit", "bytes": limit}},
         )
 
-    def tick(self, replicas: list[Replica], guard: MemoryGuard) -> None:
-        """Refuse new keys while what the cache cannot evict is near its maximum."""
+    # --- staying within it -------------------------------------------------------------------
+
+    def fit(self, replicas: Callable[[], list[Replica]], guard: MemoryGuard) -> None:
+        """Resize the cache, and refuse writes if that is not enough; call it between turns."""
         if not self.limit_bytes:
-            return
-        used = unevictable_bytes(replicas)
+            self.cache_bytes_max = self._config["cache-memory"]
+            self._is_index_full = self._is_process_full = False
+            self._update_refusal(guard)
+        elif not self._is_fitting:
+            self._runtime.run_waits(self._fitting(replicas, guard))
+
+    def _fitting(self, replicas: Callable[[], list[Replica]], guard: MemoryGuard) -> Waits:
+        """Run beside the ticks: one step a tick would free only 20 MiB a second."""
+        self._is_fitting = True
+        while self.limit_bytes and self._step(replicas(), guard):
+            yield 0
+        self._is_fitting = False
+        self._runtime.storage.budget.pinnable_bytes = PINNED_STEP_BYTES
+
+    def _step(self, replicas: list[Replica], guard: MemoryGuard) -> bool:
+        """Measure, and evict some values if necessary; return whether more must be evicted."""
+        storage, resident = self._runtime.storage, self._resident
+        budget, cache = storage.budget, storage.budget.used_bytes
+        used, earlier_size = unevictable_bytes(replicas), resident.size_bytes
+        growth, self._unevictable_bytes = used - self._unevictable_bytes, used
+        resident.measure(cache, used, self._runtime.monotonic_ms())
+        if resident.is_high:
+            growth = max(growth, resident.size_bytes - earlier_size)
+        self.cache_bytes_max = min(
+            self._config["cache-memory"], self.cache_room_bytes(), resident.cache_bytes_max
+        )
+        step = min(SHRUNK_BYTES_MAX + GROWTH_FACTOR * max(growth, 0), STEP_BYTES_MAX)
+        storage.trim_cache(self.cache_bytes_max, step)
+        has_shrunk = budget.used_bytes < cache
         threshold = self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
-        is_full = used > threshold - self._is_full * (threshold // (2 * UPDATES_SHARE))
-        if is_full != self._is_full:
-            self._is_full = is_full
-            logger.warning("writes that add keys: %s", self._error if is_full else "accepted again")
-        guard.refuse_new_keys(self._error.encode() * is_full, used <= self.index_bytes_max)
+        margin = self._is_index_full * (threshold // (2 * UPDATES_SHARE))
+        self._is_index_full = used > threshold - margin
+        if self._is_process_full or not has_shrunk:
+            self._is_process_full = resident.is_full(self._is_process_full)
+        self._update_refusal(guard)
+        return has_shrunk and (resident.is_high or budget.used_bytes > self.cache_bytes_max)
+
+    def _update_refusal(self, guard: MemoryGuard) -> None:
+        is_full = self._is_index_full or self._is_process_full
+        error = _INDEX_FULL if self._is_index_full else _PROCESS_FULL
+        refusal = error % (self.limit_bytes // MIB) if is_full else ""
+        if refusal != self._refusal:
+            self._refusal = refusal
+            logger.warning("writes that add keys: %s", refusal or "accepted again")
+        elif not refusal:
+            return
+        has_room = self._unevictable_bytes <= self.index_bytes_max and not self._is_process_full
+        guard.refuse_new_keys(refusal.encode(), has_room)
+
+
+def lower_limit(first_bytes: int, second_bytes: int) -> int:
+    """Return the lower of two limits, where 0 is none."""
+    return min(first_bytes, second_bytes) or max(first_bytes, second_bytes)
 
 
 def usable_bytes(config: Config, limit_bytes: int) -> int:

@@ -11,7 +11,7 @@ def storage_fields(node: Node) -> dict[str, object]:
     lookups = budget.hits + budget.misses
     return {
         "cache_bytes": budget.used_bytes,
-        "cache_limit_bytes": node.config["cache-memory"],
+        "cache_limit_bytes": node.memory_limit.cache_bytes_max,
         "cache_advice_bytes": node.cache_advice_bytes,
         "cache_pinned_bytes": sum([database.pinned_bytes() for database in databases]),
         "cache_keys": sum([database.cached_keys() for database in databases]),
