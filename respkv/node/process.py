@@ -78,7 +78,9 @@ class Process(LifeCycle):
             run_id=secrets.token_hex(20),
             login_token=secrets.token_hex(32),
             clock=time.perf_counter,
-            memory=HostMemory(system.group_memory_limit, system.resident_bytes, system.trim_heap),
+            memory=HostMemory(
+                system.group_memory_limit, system.current_resident_bytes, system.trim_heap
+            ),
             saved_indexes=SavedIndexes(runtime, directory),
         )
         super().__init__(config, environment)

@@ -162,6 +162,9 @@ class Linux(Posix):
                         madvise(ctypes.c_void_p(at), ctypes.c_size_t(page), _MADV_COLLAPSE)
                         yield time.monotonic() - began
 
+    def current_resident_bytes(self) -> int:
+        return self.resident_bytes()
+
     def resident_bytes(self) -> int:
         with open("/proc/self/statm", "rb") as file:
             return int(file.read().split()[1]) * resource.getpagesize()

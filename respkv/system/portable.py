@@ -206,6 +206,10 @@ class System(ABC):
             OSError: the system refuses; `use_huge_pages` then still does nothing.
         """
 
+    def current_resident_bytes(self) -> int:
+        """Like `resident_bytes`, but never an approximation by the peak."""
+        return 0
+
     def resident_bytes(self) -> int:
         """Return this process's resident set size; 0: unknown."""
         return 0

@@ -229,6 +229,14 @@ class Cache:
         """Return the memory of the values that are never evicted; paged ones take nearly none."""
         return self._pinned_bytes - sum([cached.size for cached in self.paged()])
 
+    def largest_pinned_bytes(self) -> int:
+        """Return the memory of the largest of those values."""
+        largest = 0
+        for each in self._pinned:
+            if not (isinstance(each.value, Container) and each.value.is_paged()):
+                largest = max(largest, each.size)
+        return largest
+
     def dirty_bytes(self, is_portable: bool) -> int:
         """Estimate what a checkpoint writes for the dirty values."""
         if not self.dirty_count:

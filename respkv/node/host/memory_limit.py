@@ -37,7 +37,13 @@ UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for exi
 PINNED_STEP_BYTES: Final = 2 * MIB  # clients can pin 50 MB within a tick, so this causes a check
 GROWTH_FACTOR: Final = 4  # a step evicts this multiple of the growth, to outpace the writers
 STEP_BYTES_MAX: Final = 32 * MIB
-RELEASE_INTERVAL_MS: Final = 10_000
+GAP_SHARE: Final = 64  # of the limit
+WRITE_COPIES: Final = 8  # the process grows by 32 MiB while it receives and logs a value of 5 MB
+WRITE_SHARE_MAX: Final = 3  # of the limit, that is kept free for such a write
+FIRST_WRITE_BYTES: Final = 32 * MIB  # the cache leaves this free before any value is large
+FIRST_WRITE_SHARE_MAX: Final = 6  # of the limit
+RELEASE_INTERVAL_MS: Final = 10_000  # near the limit, if no data was freed
+FULL_RELEASE_INTERVAL_MS: Final = 500
 
 _INDEX_FULL: Final = (
     "OOM command not allowed when the index has filled the memory limit of the server (%d MiB). "
@@ -64,56 +70,62 @@ class ResidentMemory:
     Python reuses the memory of small objects only for small objects, and frees an arena only when
     it is empty. Evicting 100 MB of small keys may therefore make no room for one large value.
 
-    The marks divide the spare memory. Below the first, the cache may grow. Above the second, it
+    Three marks lie below the limit. Under the first, the cache may grow. Above the second, it
     shrinks until the process does. Above the third, writes are refused once the cache is empty.
     """
 
     def __init__(self, host: HostMemory) -> None:
         self.size_bytes = 0
         self.cache_bytes_max = UNLIMITED
+        self.is_high = False  # the cache must shrink
+        self.is_full = False  # writes must be refused
         self._host = host
-        self._grow_below = self._shrink_above = self._refuse_above = UNLIMITED
-        self._release_bytes = 0
+        self._limit_bytes = 0
+        self._gap_bytes = 0  # the unit of the distances between the marks
+        self._refuse_above = 0
         self._data_peak_bytes = 0  # since the last release
-        self._release_due_ms = 0
+        self._released_ms = 0
 
-    def set_marks(self, planned_bytes: int, spare_bytes: int) -> None:
-        """Set the size that the process should have at most, and the room above that."""
-        eighth = spare_bytes // 8
-        self._grow_below = planned_bytes + 3 * eighth
-        self._shrink_above = planned_bytes + 4 * eighth
-        self._refuse_above = planned_bytes + 6 * eighth
-        self._release_bytes = eighth
+    def set_limit(self, limit_bytes: int) -> None:
+        """Set the size that the process must not reach; 0: none."""
+        self._limit_bytes, self._gap_bytes = limit_bytes, limit_bytes // GAP_SHARE
         self.cache_bytes_max = UNLIMITED
+        self.is_full = self.is_full and limit_bytes > 0
 
-    @property
-    def is_high(self) -> bool:
-        """Whether the cache must shrink."""
-        return self.size_bytes > self._shrink_above
+    def measure(self, cache_bytes: int, other_bytes: int, value_bytes: int, now_ms: int) -> None:
+        """Update `cache_bytes_max` and `is_high`.
 
-    def measure(self, cache_bytes: int, other_bytes: int, now_ms: int) -> None:
-        """Update `cache_bytes_max`, given the estimates of the cache and of the other data."""
+        The sizes are the estimates of the cache, of the other data, and of the largest value. The
+        marks leave room to receive and log another value like that one.
+        """
+        limit, gap = self._limit_bytes, self._gap_bytes
+        write_bytes = min(WRITE_COPIES * value_bytes, limit // WRITE_SHARE_MAX)
+        self._refuse_above = limit - max(2 * gap, write_bytes)
+        first_write_bytes = min(FIRST_WRITE_BYTES, limit // FIRST_WRITE_SHARE_MAX)
+        shrink_above = min(self._refuse_above, limit - first_write_bytes) - 2 * gap
+        grow_below = shrink_above - gap
         data_bytes = cache_bytes + other_bytes
         self._data_peak_bytes = max(self._data_peak_bytes, data_bytes)
         self.size_bytes = self._host.resident_bytes()
-        has_freed = self._data_peak_bytes - data_bytes >= self._release_bytes
-        if self.size_bytes > self._grow_below and (has_freed or now_ms >= self._release_due_ms):
-            self._data_peak_bytes, self._release_due_ms = data_bytes, now_ms + RELEASE_INTERVAL_MS
+        interval_ms = FULL_RELEASE_INTERVAL_MS if self.is_full else RELEASE_INTERVAL_MS
+        is_due = now_ms - self._released_ms >= interval_ms
+        if self.size_bytes > grow_below and (is_due or self._data_peak_bytes - data_bytes >= gap):
+            self._data_peak_bytes, self._released_ms = data_bytes, now_ms
             self._release()
+        self.is_high = self.size_bytes > shrink_above
+        self.is_full = self.is_full and self.size_bytes > self._refuse_above - gap
         if self.is_high:
             self.cache_bytes_max = 0
-        elif self.size_bytes < self._grow_below:
-            self.cache_bytes_max = cache_bytes + self._grow_below - self.size_bytes
+        elif self.size_bytes < grow_below:
+            self.cache_bytes_max = cache_bytes + grow_below - self.size_bytes
         else:
-            self.cache_bytes_max = min(self.cache_bytes_max, cache_bytes + self._release_bytes)
+            self.cache_bytes_max = min(self.cache_bytes_max, cache_bytes + gap)
 
-    def is_full(self, was_full: bool) -> bool:
-        """Return whether writes must be refused, given that the cache can free nothing more."""
-        if was_full:
-            return self.size_bytes > (self._shrink_above + self._refuse_above) // 2
-        if self.size_bytes > self._refuse_above:
+    def check_full(self) -> None:
+        """Set `is_full` if necessary; call it when the cache can free nothing more."""
+        if not self.is_full and self.size_bytes > self._refuse_above:
             self._release()
-        return self.size_bytes > self._refuse_above
+            self.is_full = self.size_bytes > self._refuse_above
 
     def _release(self) -> None:
         self._host.release()
@@ -137,7 +149,6 @@ class MemoryLimit:
         self._unevictable_bytes = 0
         self._divided = (0, 0, -1)  # the limit, the usable memory and `cache-memory`
         self._is_index_full = False
-        self._is_process_full = False
         self._is_fitting = False
         self._refusal = ""
         self.config_changed()
@@ -167,12 +178,14 @@ class MemoryLimit:
         self._usable_bytes = usable // self._host.scale
         self._runtime.storage.pending_bytes_max = self._buffer_bytes(PENDING_BYTES_MAX)
         if limit:
-            planned = SERVER_BYTES + usable
-            self._resident.set_marks(planned, max(self.share_bytes(), planned) // SPARE_SHARE)
+            # Without the HTTP process. A limit that is too low counts as the lowest one.
+            spare = max(self.share_bytes(), SERVER_BYTES + usable) // SPARE_SHARE
+            self._resident.set_limit(SERVER_BYTES + usable + spare)
             self.index_bytes_max = self._usable_bytes - self._least_cache_bytes()
             self.cache_bytes_max = min(cache, self.cache_room_bytes())
             self._log_division()
         else:
+            self._resident.set_limit(0)
             self.index_bytes_max, self.cache_bytes_max = 0, cache
             if earlier_limit:
                 logger.info("there is no memory limit now: cache-memory is %dmb", cache // MIB)
@@ -229,7 +242,7 @@ class MemoryLimit:
         """Resize the cache, and refuse writes if that is not enough; call it between turns."""
         if not self.limit_bytes:
             self.cache_bytes_max = self._config["cache-memory"]
-            self._is_index_full = self._is_process_full = False
+            self._is_index_full = False
             self._update_refusal(guard)
         elif not self._is_fitting:
             self._runtime.run_waits(self._fitting(replicas, guard))
@@ -248,7 +261,7 @@ class MemoryLimit:
         budget, cache = storage.budget, storage.budget.used_bytes
         used, earlier_size = unevictable_bytes(replicas), resident.size_bytes
         growth, self._unevictable_bytes = used - self._unevictable_bytes, used
-        resident.measure(cache, used, self._runtime.monotonic_ms())
+        resident.measure(cache, used, _largest_value_bytes(replicas), self._runtime.monotonic_ms())
         if resident.is_high:
             growth = max(growth, resident.size_bytes - earlier_size)
         self.cache_bytes_max = min(
@@ -261,13 +274,13 @@ class MemoryLimit:
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
         margin = self._is_index_full * (threshold // (2 * UPDATES_SHARE))
         self._is_index_full = used > threshold - margin
-        if self._is_process_full or not has_shrunk:
-            self._is_process_full = resident.is_full(self._is_process_full)
+        if not has_shrunk:
+            resident.check_full()
         self._update_refusal(guard)
         return has_shrunk and (resident.is_high or budget.used_bytes > self.cache_bytes_max)
 
     def _update_refusal(self, guard: MemoryGuard) -> None:
-        is_full = self._is_index_full or self._is_process_full
+        is_full = self._is_index_full or self._resident.is_full
         error = _INDEX_FULL if self._is_index_full else _PROCESS_FULL
         refusal = error % (self.limit_bytes // MIB) if is_full else ""
         if refusal != self._refusal:
@@ -275,7 +288,7 @@ class MemoryLimit:
             logger.warning("writes that add keys: %s", refusal or "accepted again")
         elif not refusal:
             return
-        has_room = self._unevictable_bytes <= self.index_bytes_max and not self._is_process_full
+        has_room = self._unevictable_bytes <= self.index_bytes_max and not self._resident.is_full
         guard.refuse_new_keys(refusal.encode(), has_room)
 
 
@@ -295,6 +308,11 @@ def least_limit_bytes(config: Config) -> int:
     needed = USABLE_BYTES_MIN - usable_bytes(config, 0)
     nodes: int = max(config["processes"], 1)
     return (needed * SPARE_SHARE // (SPARE_SHARE - 1) // MIB + 1) * MIB * nodes
+
+
+def _largest_value_bytes(replicas: list[Replica]) -> int:
+    databases = [database for replica in replicas for database in replica.keyspace.databases]
+    return max([each.cache.largest_pinned_bytes() for each in databases], default=0)
 
 
 def unevictable_bytes(replicas: list[Replica]) -> int:

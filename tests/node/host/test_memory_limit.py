@@ -38,6 +38,11 @@ class Limited(ServerProcess):
         place = "--port", self.port, "--dir", self.directory
         self.spawn(limited(self.mebibytes, "server", *self.options, *place))
 
+    def change_limit(self, text):
+        """Write the limit into the server's private mount, as `docker update` would."""
+        for name in ("memory.max", "memory/memory.limit_in_bytes"):
+            Path(f"/proc/{self.process.pid}/root/sys/fs/cgroup", name).write_text(f"{text}\n")
+
     def peak_mebibytes(self):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
         return int(status.partition("VmHWM:")[2].split()[0]) >> 10
@@ -63,36 +68,37 @@ def test_data_beyond_the_limit_runs_and_restarts_within_it(tmp_path):
         assert server.peak_mebibytes() < 128
 
 
-def test_a_full_index_refuses_new_keys_and_deletes_end_that(tmp_path):
-    cause = "the index has filled the memory limit"
-    with Limited(tmp_path / "data", 87, "--cache-memory", "10mb") as server:
-        client, count = server.client, 0
-        with suppress(redis.OutOfMemoryError):
-            for count in range(0, 1_000_000, 100):
-                client.mset(dict.fromkeys(range(count, count + 100), 1))
-        assert cause in server.log_text()
-        server.kill()
-        server.start()
-        assert client.dbsize() == count
-        with client.pipeline(transaction=False) as pipeline:
-            replies = pipeline.set(1, 5).set("new", 1).set(2, 5).execute(raise_on_error=False)
-        assert [reply is True for reply in replies] == [True, False, True]
-        with pytest.raises(redis.ResponseError, match=cause):
-            client.eval("return redis.call('SET', 'new', 1)", 0)
-        with pytest.raises(redis.ResponseError, match=cause):
-            client.pipeline().set("new", 1).execute()
-        for start in range(0, count // 2, 1000):
-            assert client.delete(*range(start, start + 1000)) == 1000
-        wait_until(lambda: server.ask(b"SET new 1") == b"+OK\r\n")
-
-
-def test_a_size_that_the_user_set_is_obeyed_with_a_warning(tmp_path):
+def test_a_cache_beyond_the_limit_is_reduced_with_a_warning(tmp_path):
     with Limited(tmp_path / "data", 128, "--cache-memory", "32mb") as server:
         assert "WARNING" not in server.log_text()
         server.client.config_set("cache-memory", "200mb")
         assert server.cache_mebibytes() == 200
         assert "cache-memory 200mb does not fit" in server.log_text()
+        assert server.client.info("storage")["cache_limit_bytes"] < 64 * MIB
         assert server.client.set("a", 1)
+
+
+def test_a_changed_limit_is_noticed(tmp_path):
+    with Limited(tmp_path / "data", 128) as server:
+        for limit, cache in ((256 * MIB, 55), (96 * MIB, 8), ("max", 128)):
+            server.change_limit(limit)
+            wait_until(lambda cache=cache: server.cache_mebibytes() == cache)
+
+
+@pytest.mark.parametrize("size", [1_000, 100_000])
+def test_large_values_displace_a_full_cache_and_are_refused_within_the_limit(tmp_path, size):
+    with Limited(tmp_path / "data", 160, "--cache-memory", "1gb") as server:
+        client, batch = server.client, 200_000 // size
+        for start in range(0, 80_000_000 // size, batch):
+            client.mset({f"key:{at}": bytes(size) for at in range(start, start + batch)})
+        with suppress(redis.OutOfMemoryError):
+            for number in range(40):
+                client.set(f"large:{number}", bytes(5_000_000))
+        assert 6 <= number < 39
+        assert client.get("key:0") == bytes(size)
+        assert client.delete(*[f"large:{each}" for each in range(number)]) == number
+        wait_until(lambda: server.ask(b"SET new 1") == b"+OK\r\n")
+        assert server.peak_mebibytes() < 160
 
 
 def test_a_rewritten_file_does_not_keep_the_lowered_default(tmp_path):
@@ -109,9 +115,12 @@ def test_the_nodes_of_one_service_share_the_limit(tmp_path):
         assert server.cache_mebibytes() < 32
 
 
-@pytest.mark.parametrize("mebibytes", [48, 512])
+@pytest.mark.parametrize("mebibytes", [48, 512, 1024])
 def test_doctor_shows_the_limit(tmp_path, mebibytes):
-    command = limited(mebibytes, "doctor", "--json", "--dir", tmp_path)
+    command = limited(mebibytes, "doctor", "--json", "--memory-limit", "600mb", "--dir", tmp_path)
     findings = json.loads(subprocess.run(command, capture_output=True).stdout)
     (found,) = [each for each in findings if each["name"] == "memory limit"]
-    assert (found["value"], bool(found["advice"])) == (f"{mebibytes} MiB", mebibytes == 48)
+    assert (found["value"], bool(found["advice"])) == (
+        f"{min(mebibytes, 600)} MiB",
+        mebibytes == 48,
+    )

@@ -154,6 +154,7 @@ def test_there_is_no_advice_if_the_memory_allows_no_size_that_helps(memory_bytes
         ("0::/", {"memory.max": "5"}, [5]),
         ("4:memory:/docker/1\n3:cpu:/\n0::/", {"memory/memory.limit_in_bytes": "5"}, [5]),
         ("0::/a", {"b/memory.max": "5"}, []),
+        ("4:memory:/ecs/1/2", {"memory/memory.stat": "rss 1\nhierarchical_memory_limit 5"}, [5]),
     ],
 )
 def test_the_limits_of_a_cgroup_include_those_of_its_ancestors(tmp_path, groups, files, limits):
