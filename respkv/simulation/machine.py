@@ -132,7 +132,7 @@ class Machine(Host):
         self.stopped = False  # permanently
         self.incarnation = 0
         self.group_memory_limit = 0  # in bytes, as of a control group; 0: none
-        self.memory_scale = 1  # under a memory limit, the next process has this fraction for data
+        self.memory_scale = 1  # divides the memory that a limit leaves the next process
         self.bootstrap_error = ""  # why bootstrap is not complete
         self.life_cycle: SimulatedProcess
         self.node: Node

@@ -72,6 +72,9 @@ class ResidentMemory:
 
     Three marks lie below the limit. Under the first, the cache may grow. Above the second, it
     shrinks until the process does. Above the third, writes are refused once the cache is empty.
+
+    If the process stays large with an empty cache, the first two marks move up to its size, so that
+    the cache can reuse what Python has kept.
     """
 
     def __init__(self, host: HostMemory) -> None:
@@ -83,14 +86,20 @@ class ResidentMemory:
         self._limit_bytes = 0
         self._gap_bytes = 0  # the unit of the distances between the marks
         self._refuse_above = 0
+        self._kept_bytes = 0  # the size with an empty cache, while that is above the first mark
+        # The process has outlived a limit below its size, and may be unable to shrink. Refusing
+        # would then last until a restart and prevent no kill, so only the estimates refuse writes.
+        self._was_beyond = False
         self._data_peak_bytes = 0  # since the last release
         self._released_ms = 0
 
     def set_limit(self, limit_bytes: int) -> None:
         """Set the size that the process must not reach; 0: none."""
-        self._limit_bytes, self._gap_bytes = limit_bytes, limit_bytes // GAP_SHARE
-        self.cache_bytes_max = UNLIMITED
-        self.is_full = self.is_full and limit_bytes > 0
+        if limit_bytes != self._limit_bytes:
+            self._limit_bytes, self._gap_bytes = limit_bytes, limit_bytes // GAP_SHARE
+            self._was_beyond = 0 < limit_bytes < self._host.resident_bytes()
+            self.cache_bytes_max, self._kept_bytes, self.is_full = UNLIMITED, 0, False
+            self.size_bytes = 0
 
     def measure(self, cache_bytes: int, other_bytes: int, value_bytes: int, now_ms: int) -> None:
         """Update `cache_bytes_max` and `is_high`.
@@ -112,6 +121,13 @@ class ResidentMemory:
         if self.size_bytes > grow_below and (is_due or self._data_peak_bytes - data_bytes >= gap):
             self._data_peak_bytes, self._released_ms = data_bytes, now_ms
             self._release()
+        if self.size_bytes < grow_below:
+            self._kept_bytes, self._was_beyond = 0, False
+        elif self._kept_bytes:
+            self._kept_bytes = min(self._kept_bytes, self.size_bytes)
+            highest = UNLIMITED if self._was_beyond else self._refuse_above - gap
+            shrink_above = max(shrink_above, min(self._kept_bytes + gap, highest))
+            grow_below = shrink_above - gap // 2
         self.is_high = self.size_bytes > shrink_above
         self.is_full = self.is_full and self.size_bytes > self._refuse_above - gap
         if self.is_high:
@@ -123,7 +139,9 @@ class ResidentMemory:
 
     def check_full(self) -> None:
         """Set `is_full` if necessary; call it when the cache can free nothing more."""
-        if not self.is_full and self.size_bytes > self._refuse_above:
+        if self.is_high:
+            self._kept_bytes = self.size_bytes
+        if self.size_bytes > self._refuse_above and not (self.is_full or self._was_beyond):
             self._release()
             self.is_full = self.size_bytes > self._refuse_above
 
@@ -262,7 +280,9 @@ class MemoryLimit:
         used, earlier_size = unevictable_bytes(replicas), resident.size_bytes
         growth, self._unevictable_bytes = used - self._unevictable_bytes, used
         resident.measure(cache, used, _largest_value_bytes(replicas), self._runtime.monotonic_ms())
-        if resident.is_high:
+        if not earlier_size:  # the first measurement under this limit, or the simulator
+            growth = 0
+        elif resident.is_high:
             growth = max(growth, resident.size_bytes - earlier_size)
         self.cache_bytes_max = min(
             self._config["cache-memory"], self.cache_room_bytes(), resident.cache_bytes_max

@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 MIB = 1 << 20
 pytestmark = [pytest.mark.system, pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")]
@@ -32,7 +32,7 @@ class Limited(ServerProcess):
     def __init__(self, directory, mebibytes, *options):
         super().__init__(directory, *options)
         self.mebibytes = mebibytes
-        self.client = redis.Redis(port=self.port, retry=None)
+        self.client = redis.Redis(port=self.port, retry=None, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
     def launch(self):
         place = "--port", self.port, "--dir", self.directory
@@ -83,6 +83,23 @@ def test_a_changed_limit_is_noticed(tmp_path):
         for limit, cache in ((256 * MIB, 55), (96 * MIB, 8), ("max", 128)):
             server.change_limit(limit)
             wait_until(lambda cache=cache: server.cache_mebibytes() == cache)
+
+
+def test_a_limit_below_the_size_of_the_process_shrinks_the_cache_and_refuses_nothing(tmp_path):
+    with Limited(tmp_path / "data", 512) as server:
+        client = server.client
+        for start in range(0, 80_000, 1_000):
+            client.mset({f"key:{at}": bytes(200) for at in range(start, start + 1_000)})
+        server.change_limit(81 * MIB)
+
+        def cache_bytes_after(write):
+            assert client.mset(write)
+            return client.info("storage")["cache_bytes"]
+
+        wait_until(lambda: cache_bytes_after({"probe": 1}) <= 4 * MIB)
+        values = dict.fromkeys(range(5_000), bytes(200))
+        wait_until(lambda: 2 * MIB < cache_bytes_after(values) <= 4 * MIB)
+        assert "OOM" not in server.log_text()
 
 
 @pytest.mark.parametrize("size", [1_000, 100_000])
