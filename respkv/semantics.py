@@ -61,3 +61,6 @@ COMMIT_NOTICE_SEMANTICS: Final = 7
 UNSTABLE_SEMANTICS: Final = 7  # the topology lists unstable nodes, which do not ask for leadership
 AGGREGATE_SEMANTICS: Final = 7  # FT.AGGREGATE, FT.CURSOR and FT.ALTER exist
 PAGES_SEMANTICS: Final = 7  # checkpoints may have subtables, which release 0.4 cannot open
+
+# DUMP gives a stream with an item of an ambiguous size short back-lengths, and RDB version 14.
+BACK_LENGTH_SEMANTICS: Final = 8

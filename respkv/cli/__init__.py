@@ -89,7 +89,7 @@ _TABLE = {
   respkv import --finish | --abort      cut over, or give up
 """),
         "export": ("migration.export:export", """
-  respkv export FILE.rdb [--for redis|valkey] [--from-backup URL]
+  respkv export FILE.rdb [--for redis|valkey[-X.Y]] [--from-backup URL]
                                         write one moment as a file that they load
   respkv export --follow redis://HOST:PORT
                                         keep a running one up to date from the change feed

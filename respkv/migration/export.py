@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO
+from typing import IO, Final
 
 from respkv.admin.formatting import plural
 from respkv.backup.capture.base import create_backup
@@ -20,12 +20,32 @@ from respkv.backup.restore import UNFINISHED_IMPORT
 from respkv.backup.scratch import scratch_directory
 from respkv.backup.store import open_store
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb import versions
+from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.unsupported import JSON_TYPE
 from respkv.remote.indexes import creating_command
 from respkv.remote.target import Target
+
+_READERS: Final = {  # by the file's version
+    versions.REDIS_7_0: "Redis 7.0 or later, and Valkey",
+    versions.REDIS_7_4: "Redis 7.4 or later",
+    versions.REDIS_8_6: "Redis 8.6 or later",
+    versions.REDIS_8_8: "Redis 8.8 or later",
+    versions.VALKEY_9: "Valkey 9.0 or later",
+}
+_READERS_OF_LONG_FORM: Final = {  # likewise, if a key depends on the form of back-lengths
+    versions.REDIS_7_0: "Redis 7.0 to 8.6, and Valkey up to 9.0",
+    versions.REDIS_7_4: "Redis 7.4 to 8.6",
+    versions.REDIS_8_6: "Redis 8.6",
+    versions.VALKEY_9: "Valkey 9.0",
+}
+_READERS_OF_SHORT_FORM: Final = {
+    versions.REDIS_8_8: "Redis 8.8 or later",
+    versions.VALKEY_9: "Valkey 9.1 or later",
+}
 
 
 @dataclass
@@ -38,6 +58,7 @@ class Exported:
     bytes: int
     indexes: int = 0
     warnings: list[str] = field(default_factory=list)
+    readers: str = ""  # the servers that read all of it
 
 
 def current_history(seed: Target, timeout: float, resources: ExitStack) -> tuple[History, Cut]:
@@ -69,6 +90,11 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
         with progress_bar("exporting", None, " keys") as bar:
             warnings = replay(history, cut, add)
     except NeedsDialect as error:
+        if dialect is not None:
+            raise MigrationError(
+                f"the hash {shown(error.key)} has field deadlines, which {dialect} does not "
+                "support: export for Redis 7.4, Valkey 9.0 or later"
+            ) from None
         raise MigrationError(
             f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "
             "have different formats: add --for redis or --for valkey"
@@ -76,6 +102,9 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
     writer.finish()
     exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
     exported.warnings += history.warnings + warnings
+    exported.readers = _readers(writer)
+    if writer.ambiguous_keys:
+        exported.warnings.append(_ambiguity_warning(writer))
     if is_importing:
         exported.warnings.append(UNFINISHED_IMPORT)
     if writer.reduced_streams:
@@ -91,6 +120,34 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
         for each in writer.indexes.items()
     ]
     return exported
+
+
+def _readers(writer: RdbWriter) -> str:
+    if not writer.ambiguous_keys:
+        return _READERS[writer.version]
+    is_short = writer.dialect.has_short_back_lengths
+    return (_READERS_OF_SHORT_FORM if is_short else _READERS_OF_LONG_FORM)[writer.version]
+
+
+def _ambiguity_warning(writer: RdbWriter) -> str:
+    names = [shown(key) + f" in database {db}" * bool(db) for db, key in writer.ambiguous_keys]
+    if not writer.dialect.has_short_back_lengths:
+        advice = (
+            "Redis 8.8, Valkey 9.1 and later crash when they read such a stream from this file: "
+            "for them, export with --for redis or --for valkey"
+        )
+    elif versions.is_valkey(writer.version):
+        advice = (
+            "Valkey 9.0 crashes when it reads such a stream from this file: for an older "
+            "release, name it, as in --for valkey-9.0"
+        )
+    else:
+        advice = "For an older release than Redis 8.8, name it, as in --for redis-7.4"
+    sizes = "{:,}, {:,} or {:,}".format(*AMBIGUOUS_LENGTHS)
+    return (
+        f"Servers differ in how they encode a stream's field or value of {sizes} bytes. "
+        f"{advice}. This affects {plural(len(names), 'stream')}: {', '.join(names)}."
+    )
 
 
 @contextmanager

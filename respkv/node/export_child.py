@@ -84,6 +84,13 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
                     if not system.has_parent(server_pid):
                         os._exit(1)
             writer.finish()
+        for db, key in writer.ambiguous_keys:
+            print(
+                f"the RDB file needs Redis 8.8 or later, because of the stream {key[:100]!r} in "
+                f"database {db}; for another server, use respkv export --for",
+                file=sys.stderr,
+                flush=True,
+            )
     except (LogDamaged, OSError) as error:
         sys.exit(f"the RDB file for a client failed: {error}")
     os._exit(0)  # An orderly exit would free each key.

@@ -7,7 +7,6 @@ from contextlib import ExitStack, closing
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from respkv.admin.formatting import megabytes
 from respkv.backup.history.cut import exactness
@@ -15,20 +14,11 @@ from respkv.backup.times import format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, read_moment
 from respkv.cli.migration.common import TARGET_PASSWORD, URL_HELP, EventPrinter, parse_server
-from respkv.keyspace.rdb import versions
-from respkv.keyspace.snapshots.rdb_writer import REDIS, VALKEY
+from respkv.keyspace.rdb.dialects import parse_dialect
 from respkv.migration.export import current_history, export_history, new_file
 from respkv.migration.feed.client import FeedClient
 from respkv.migration.feed.mirror import LiveExport
 from respkv.migration.server import Server
-
-_READERS: Final = {
-    versions.REDIS_7_0: "Redis 7.0 or later, and Valkey",
-    versions.REDIS_7_4: "Redis 7.4 or later",
-    versions.REDIS_8_6: "Redis 8.6 or later",
-    versions.REDIS_8_8: "Redis 8.8 or later",
-    versions.VALKEY_9: "Valkey 9.0 or later",
-}
 
 
 def export(arguments: list[str]) -> int:
@@ -64,8 +54,10 @@ def _parser() -> argparse.ArgumentParser:
     add(
         "--for",
         dest="dialect",
-        choices=(REDIS, VALKEY),
-        help="use this server's newer format if the data needs it, as field deadlines do",
+        type=_dialect,
+        metavar="SERVER",
+        help="redis, valkey, or an older release such as redis-7.4: use this server's own format "
+        "if the data needs it, as field deadlines do",
     )
     add("--force", action="store_true", help="replace an existing file, or a server's keys")
     source("--follow", metavar="URL", help="keep this server up to date from the change feed")
@@ -74,6 +66,14 @@ def _parser() -> argparse.ArgumentParser:
     add_moment_options(parser)
     common.add_timeout_option(parser)
     return parser
+
+
+def _dialect(name: str) -> str:
+    try:
+        parse_dialect(name)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"invalid choice {name!r}: {error}") from None
+    return name
 
 
 def _follow(server: Server, options: argparse.Namespace) -> int:
@@ -105,7 +105,7 @@ def _run(options: argparse.Namespace) -> int:
         f"Source: {history.origin}; {cut.description}.",
         exactness(history, cut),
         f"Wrote {exported.keys:,} key{'s' * (exported.keys != 1)} to {options.file} "
-        f"({megabytes(exported.bytes)}), for {_READERS[exported.version]}.",
+        f"({megabytes(exported.bytes)}), for {exported.readers}.",
         *[f"Warning: {warning}" for warning in exported.warnings],
     ]
     moment = {"time": format_time(cut.time_ms), "exactness": exactness(history, cut)}

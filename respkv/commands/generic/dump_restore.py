@@ -19,10 +19,11 @@ from respkv.keyspace.type_table.table import (
     load_value,
     neutral_of,
     payload_of,
+    safe_payload_of,
     shift_times,
     value_of,
 )
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS, PAYLOAD_SEMANTICS
+from respkv.semantics import BACK_LENGTH_SEMANTICS, NEWER_COMMANDS_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.reply import OK
 
 FREQUENCY_MAX: Final = 255
@@ -34,10 +35,20 @@ _NEWER_VALUE: Final = (
 
 @command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
 def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    value = keyspace.peek(argv[1], is_access=True)
+    neutral = dumped_value(keyspace, argv[1])
+    if neutral is None:
+        return None
+    # A logged script may store the payload, and RESPKV.ONCE stores a transaction's reply.
+    semantics = keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
+    return safe_payload_of(neutral) if semantics >= BACK_LENGTH_SEMANTICS else payload_of(neutral)
+
+
+def dumped_value(keyspace: Keyspace, key: bytes) -> Neutral | None:
+    """Return a key's value with Unix times, as a payload holds it; None if there is no such key."""
+    value = keyspace.peek(key, is_access=True)
     if value is None:
         return None
-    return payload_of(shift_times(neutral_of(value, keyspace.now_ms), keyspace.clock_offset_ms))
+    return shift_times(neutral_of(value, keyspace.now_ms), keyspace.clock_offset_ms)
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="generic", keys=(1, 1, 1),

@@ -1,44 +1,74 @@
-"""Converts the listpacks of newer servers, whose back-lengths are shorter for three sizes.
+"""Converts listpacks between the two forms of back-lengths, which differ for three sizes.
 
 Each element of a listpack is followed by its size, in seven bits a byte. For a size that fills all
 those bits, Redis and Valkey used to write a zero byte first, and their releases since May 2026 do
-not. The RDB version does not show which form a listpack has. respkv's readers expect the older one.
+not. The RDB version does not show which form a listpack has. respkv's readers and its writer use the
+long form.
+
+A server loads the other form without a check, and crashes when it reaches the element. No bytes suit
+both kinds of server, so these sizes are *ambiguous*. Such a string has only one possible header. Its
+short back-length must end with 0xFF, as must its long one a byte later, and there a newer server
+takes 0xFF for the end of the listpack.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 _STRING_32: Final = 0xF0  # begins a string whose length takes four bytes
 _SIZES: Final = (2**14 - 1, 2**21 - 1, 2**28 - 1)  # of the affected elements
-_STARTS: Final = [bytes([_STRING_32]) + (size - 5).to_bytes(4, "little") for size in _SIZES]
+AMBIGUOUS_LENGTHS: Final = tuple([size - 5 for size in _SIZES])  # of their strings
+_STARTS: Final = [bytes([_STRING_32]) + each.to_bytes(4, "little") for each in AMBIGUOUS_LENGTHS]
 _INTEGER_SIZES: Final = {0xF1: 3, 0xF2: 4, 0xF3: 5, 0xF4: 9}
 _HEADER_BYTES: Final = 6
 
 AFFECTED_BYTES_MIN: Final = _SIZES[0]  # a smaller listpack needs no conversion
 
 
+def may_be_ambiguous(data: bytes) -> bool:
+    """Return False if no uncompressed listpack in `data` has an element of an ambiguous size."""
+    return any(
+        len(data) > size and start in data for size, start in zip(_SIZES, _STARTS, strict=True)
+    )
+
+
 def with_long_back_lengths(packed: bytes) -> bytes:
     """Return a listpack in the older form. One that is malformed stays malformed."""
-    if int.from_bytes(packed[:4], "little") != len(packed) or not any(
-        [start in packed for start in _STARTS]
-    ):
-        return packed
-    parts: list[bytes] = []
-    copied, at = 4, _HEADER_BYTES
+    # The readers only skip a back-length, so the bytes after the added zero can stay as they are.
+    short = [at for at in _ambiguous_back_lengths(packed) if packed[at : at + 1] != b"\0"]
+    return _replaced(packed, short, 0, b"\0")
+
+
+def with_short_back_lengths(packed: bytes) -> bytes:
+    """Return a valid listpack in the newer form."""
+    long = [at for at in _ambiguous_back_lengths(packed) if packed[at] == 0]
+    return _replaced(packed, long, 2, b"\x7f")
+
+
+def _ambiguous_back_lengths(packed: bytes) -> Iterator[int]:
+    """Yield the offset of the back-length of each element that has an ambiguous size."""
+    if int.from_bytes(packed[:4], "little") != len(packed) or not may_be_ambiguous(packed):
+        return
+    at = _HEADER_BYTES
     while at + 5 < len(packed):
         size = _element_size(packed, at)
         at += size
         if size in _SIZES:
+            yield at
             if packed[at : at + 1] == b"\0":
                 at += 1
-            else:
-                parts += [packed[copied:at], b"\0"]
-                copied = at
         at += (size.bit_length() + 6) // 7
-    if not parts:
+
+
+def _replaced(packed: bytes, offsets: list[int], count: int, new: bytes) -> bytes:
+    """Return a listpack with `new` in place of `count` bytes at each offset."""
+    if not offsets:
         return packed
-    total = len(packed) + len(parts) // 2
-    # The readers only skip a back-length, so the bytes after the added zero can stay as they are.
-    return b"".join([total.to_bytes(4, "little"), *parts, packed[copied:]])
+    total = len(packed) + len(offsets) * (len(new) - count)
+    parts, copied = [total.to_bytes(4, "little")], 4
+    for at in offsets:
+        parts += (packed[copied:at], new)
+        copied = at + count
+    return b"".join([*parts, packed[copied:]])
 
 
 def _element_size(packed: bytes, at: int) -> int:

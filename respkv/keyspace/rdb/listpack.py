@@ -193,6 +193,14 @@ class ListpackWriter:
         self._packed += bytes(int(length + _GROWTH_BYTES))
         self._capacity += length + _GROWTH_BYTES
 
+    def size(self) -> "i64":
+        """Return the number of bytes so far."""
+        return self._size
+
+    def replace_first(self, number: "i64") -> None:
+        """Replace the first element, an integer from 0 to 127, with another such integer."""
+        self._packed[_HEADER_BYTES] = number
+
     def finish(self) -> bytes:
         """Return the listpack."""
         packed, size, count = self._packed, int(self._size), min(int(self._count), _COUNT_UNKNOWN)

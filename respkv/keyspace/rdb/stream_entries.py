@@ -17,14 +17,18 @@ if TYPE_CHECKING:
     from mypy_extensions import i64
 
 ENTRIES_PER_LISTPACK: Final = 100
+# A listpack's size has 32 bits. One of this size takes no further entry.
+LISTPACK_BYTES_FULL: Final = 2 << 30
 
 
-def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
+def pack_entries(
+    stream: Stream, bytes_full: "i64" = LISTPACK_BYTES_FULL
+) -> list[tuple[int, bytes]]:
     """Return the live entries as listpacks, each with its base id."""
     packed: list[tuple[int, bytes]] = []
     writer = ListpackWriter()
     fields: list[bytes] = []
-    base = base_ms = base_sequence = missing = 0
+    base = base_ms = base_sequence = planned = missing = 0
     left = len(stream)
     for node in stream.nodes.all():
         data, ends = bytes(node.data), [0, *node.ends]
@@ -34,7 +38,7 @@ def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
             if not node.is_live(position):
                 continue
             if not missing:
-                missing = min(left, ENTRIES_PER_LISTPACK)
+                planned = missing = min(left, ENTRIES_PER_LISTPACK)
                 left -= missing
                 base, base_ms, base_sequence = (
                     node.id_at(position),
@@ -58,6 +62,10 @@ def pack_entries(stream: Stream) -> list[tuple[int, bytes]]:
             else:
                 _add_pairs(writer, data, start + 1, node.fields)
             missing -= 1
+            if writer.size() >= bytes_full:
+                writer.replace_first(planned - missing)
+                left += missing
+                missing = 0
             if not missing:
                 packed.append((base, writer.finish()))
     return packed

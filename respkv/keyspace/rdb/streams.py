@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
+from respkv.keyspace.rdb.back_lengths import with_short_back_lengths
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
 from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
@@ -141,14 +142,15 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
     return stream
 
 
-def dump_stream(stream: NeutralStream, version: int) -> bytes:
+def dump_stream(stream: NeutralStream, version: int, short_back_lengths: bool = False) -> bytes:
     """Serialize a stream, type byte included, without the state that this RDB version lacks."""
     kind = stream_type(version)
     entries = stream.entries
     listpacks = pack_entries(entries)
     parts = [bytes([kind]), pack_length(len(listpacks))]
     for base, listpack in listpacks:
-        parts += (pack_string(base.to_bytes(16, "big")), pack_string(listpack))
+        packed = with_short_back_lengths(listpack) if short_back_lengths else listpack
+        parts += (pack_string(base.to_bytes(16, "big")), pack_string(packed))
     parts.append(pack_length(len(entries)))
     first_id = listpacks[0][0] if listpacks else 0
     for entry_id in (stream.last_id, first_id, stream.max_deleted_id):

@@ -6,31 +6,43 @@ from typing import IO, Final
 from respkv.clock import shifted_ms
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb import dialects
 from respkv.keyspace.rdb import file_format as opcodes
 from respkv.keyspace.rdb.file_format import CHECKSUM_BYTES, HEADER_BYTES, header_of
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import pack_length, pack_string, pack_strings
+from respkv.keyspace.rdb.streams import dump_stream
 from respkv.keyspace.rdb.values import Neutral
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
-from respkv.keyspace.type_table.table import TYPES, dump_value, neutral_of, shift_times
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_6, VALKEY_9, is_valkey
+from respkv.keyspace.type_table.table import (
+    TYPES,
+    dump_value,
+    is_ambiguous,
+    neutral_of,
+    shift_times,
+)
 from respkv.keyspace.types.hash import has_only_expired_fields
 
-REDIS: Final = "redis"
-VALKEY: Final = "valkey"
+REDIS: Final = dialects.REDIS
+VALKEY: Final = dialects.VALKEY
 STEP_KEYS: Final = 10_000
 _READ_BYTES: Final = 1 << 20
 
 
 class NeedsDialect(Exception):
-    """A hash has field deadlines, which Redis and Valkey store in different ways."""
+    """A hash has field deadlines, which Redis and Valkey store in different ways, or not at all."""
 
     def __init__(self, key: bytes) -> None:
         self.key = key
 
 
 class RdbWriter:
-    """Writes to an empty file that it can also read. `dialect` is REDIS, VALKEY, or None for both."""
+    """Writes to an empty file that it can also read.
+
+    `dialect` is a name for `parse_dialect`, or None for the format of Redis 7.0. The caller must
+    report `ambiguous_keys`, because a server with the other form of back-lengths may crash on them.
+    """
 
     def __init__(self, file: IO[bytes], dialect: str | None) -> None:
         self.version = REDIS_7_0
@@ -39,8 +51,9 @@ class RdbWriter:
         self.libraries = Libraries()
         self.indexes: dict[bytes, list[bytes]] = {}
         self.types: set[str] = set()  # of the containers
+        self.ambiguous_keys: list[tuple[int, bytes]] = []  # each with its database
+        self.dialect = dialects.parse_dialect(dialect) if dialect else dialects.Dialect(REDIS_7_0)
         self._file = file
-        self._dialect = dialect
         file.write(bytes(HEADER_BYTES))
 
     def add_libraries(self, keyspace: Keyspace) -> None:
@@ -52,7 +65,7 @@ class RdbWriter:
         """Write the indexes, and the keys alive at a log time; yield STEP_KEYS after that many.
 
         Raises:
-            NeedsDialect: there is no dialect.
+            NeedsDialect: the dialect has no field deadlines.
         """
         write = self._file.write
         self.indexes.update(keyspace.indexes.by_name)
@@ -75,22 +88,35 @@ class RdbWriter:
                 else:
                     neutral = shift_times(neutral_of(value, now_ms), offset_ms)
                     self.types.add(neutral[0])
-                    dumped = dump_value(neutral, self._version_for(key, neutral))
+                    dumped = self._dump(db, key, neutral)
                     write(dumped[:1] + pack_string(key))
                     write(memoryview(dumped)[1:])
                 self.keys += 1
                 if self.keys % STEP_KEYS == 0:
                     yield STEP_KEYS
 
+    def _dump(self, db: int, key: bytes, value: Neutral) -> bytes:
+        version = self._version_for(key, value)
+        dumped = dump_value(value, version)
+        if not is_ambiguous(value, dumped):
+            return dumped
+        self.ambiguous_keys.append((db, key))
+        if not self.dialect.has_short_back_lengths:
+            return dumped
+        # The newest version makes older servers refuse the file, except for Valkey 9.0.
+        self.version = self.dialect.version_max
+        del dumped
+        return dump_stream(value[1], version, short_back_lengths=True)
+
     def _version_for(self, key: bytes, value: Neutral) -> int:
-        version = TYPES[value[0]].needed_version(value[1])
+        version, version_max = TYPES[value[0]].needed_version(value[1]), self.dialect.version_max
         if isinstance(value[1], ExpiringHash):
-            if self._dialect is None:
+            if version_max < REDIS_7_4:
                 raise NeedsDialect(key)
-            version = REDIS_7_4 if self._dialect == REDIS else VALKEY_9
-        elif version != REDIS_7_0 and self._dialect != REDIS:
+            version = VALKEY_9 if is_valkey(version_max) else REDIS_7_4
+        elif version != REDIS_7_0 and (version > version_max or is_valkey(version_max)):
             self.reduced_streams += 1
-            version = REDIS_7_0
+            version = REDIS_8_6 if version_max == REDIS_8_6 else REDIS_7_0
         self.version = max(self.version, version)
         return version
 

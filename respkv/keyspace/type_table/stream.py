@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from respkv.keyspace.rdb import streams
+from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.rdb.primitives import (
     Reader,
 )
@@ -101,7 +102,9 @@ class StreamType(DataType):
         for entry_id, items in _entries(stream.entries):
             yield b"XADD", key, _id_text(entry_id), *items
         counters = b"ENTRIESADDED", stream.entries_added, b"MAXDELETEDID"
-        yield b"XSETID", key, _id_text(stream.last_id), *counters, _id_text(stream.max_deleted_id)
+        # An earlier XSETID may have gone below a deleted ID, but one call cannot set that state.
+        max_deleted_id = min(stream.max_deleted_id, stream.last_id)
+        yield b"XSETID", key, _id_text(stream.last_id), *counters, _id_text(max_deleted_id)
 
     def comparable(self, stream: NeutralStream, now_ms: int) -> Any:
         """Leave out times, counters and idle consumers, in which Redis' own replicas differ too.
@@ -119,6 +122,13 @@ class StreamType(DataType):
 
     def as_json(self, items: list[Any], text: Text) -> Any:
         return [{"id": at.decode(), "fields": fields_as_json(fields, text)} for at, fields in items]
+
+
+def has_ambiguous_item(stream: NeutralStream) -> bool:
+    """Return whether a field or a value has a size for which servers' listpacks differ."""
+    return any(
+        len(item) in AMBIGUOUS_LENGTHS for _, items in _entries(stream.entries) for item in items
+    )
 
 
 def _entries(stream: Stream) -> Iterator[Entry]:

@@ -3,15 +3,16 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb.payload import FOOTER_BYTES, seal
+from respkv.keyspace.rdb.back_lengths import may_be_ambiguous
+from respkv.keyspace.rdb.payload import FOOTER_BYTES, body_bytes, seal, version_of
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.streams import dump_trailer, load_trailer
+from respkv.keyspace.rdb.streams import STREAM_TYPES, dump_stream, dump_trailer, load_trailer
 from respkv.keyspace.rdb.values import MODULE, Neutral
-from respkv.keyspace.rdb.versions import REDIS_7_0, VALKEY_TYPE_MAX, is_known, is_valkey
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_TYPE_MAX, is_known, is_valkey
 from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
 from respkv.keyspace.type_table.document import DocumentType
-from respkv.keyspace.type_table.stream import StreamType
+from respkv.keyspace.type_table.stream import StreamType, has_ambiguous_item
 from respkv.keyspace.types.values import Container, Value, type_name
 
 TYPES: Final[dict[str, DataType]] = {}  # by name
@@ -85,12 +86,42 @@ def read_value(reader: Reader, kind: int, version: int) -> Neutral:
 
 
 def payload_of(value: Neutral) -> bytes:
-    """Return the payload for DUMP and RESTORE."""
+    """Return a payload for RESTORE on respkv. Other servers need `safe_payload_of`."""
     version = TYPES[value[0]].needed_version(value[1])
     body = dump_value(value, version)
     if value[0] == "stream" and version == REDIS_7_0:
         body += dump_trailer(value[1])
     return seal(body, version)
+
+
+def safe_payload_of(value: Neutral) -> bytes:
+    """Return a payload that any server either reads correctly or refuses.
+
+    Of all RDB versions, only those from Redis 8.8 on determine the form of back-lengths. So an
+    ambiguous stream gets that version, and its newest type, which Valkey refuses even with
+    `rdb-version-check relaxed`.
+    """
+    payload = payload_of(value)
+    if not is_ambiguous(value, payload):
+        return payload
+    del payload
+    return seal(dump_stream(value[1], REDIS_8_8, short_back_lengths=True), REDIS_8_8)
+
+
+def is_ambiguous(value: Neutral, dumped: bytes) -> bool:
+    """Return whether a value, which respkv has serialized, differs with the form of back-lengths.
+
+    Only a stream can: respkv writes no other type as listpacks (see `rdb/back_lengths.py`).
+    """
+    return value[0] == "stream" and may_be_ambiguous(dumped) and has_ambiguous_item(value[1])
+
+
+def ambiguous_value_in(payload: bytes) -> Neutral | None:
+    """Return the value in a payload of respkv if `is_ambiguous`; others are seldom decoded."""
+    if payload[0] not in STREAM_TYPES or not may_be_ambiguous(payload):
+        return None
+    value = load_value(payload, body_bytes(payload), version_of(payload))
+    return value if has_ambiguous_item(value[1]) else None
 
 
 def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:

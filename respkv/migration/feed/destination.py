@@ -10,9 +10,16 @@ from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.values import MODULE
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_8, VALKEY_9, is_valkey
-from respkv.keyspace.type_table.table import RDB_TYPES, dump_value, load_value, value_kind
+from respkv.keyspace.type_table.table import (
+    RDB_TYPES,
+    ambiguous_value_in,
+    dump_value,
+    load_value,
+    payload_of,
+    value_kind,
+)
 from respkv.keyspace.types.feed import FEED_NAME
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call
@@ -147,12 +154,16 @@ class Destination:
         if payload[0] == MODULE:
             reader = Reader(payload)
             self.check_type(key, RDB_TYPES[value_kind(reader, reader.byte())].name)
+        if stream := ambiguous_value_in(payload):
+            if self._version is None:
+                payload = payload_of(stream)  # in the form that every release of respkv reads
+            else:  # XADD lets the server encode the entries in its own form
+                return self._building(key, stream, deadline_ms)
         # Every Redis has the commands for the oldest format. respkv limits a transaction's size.
         if len(payload) > LARGE_BYTES and version_of(payload) == REDIS_7_0 and self._version:
             value = load_value(payload, body_bytes(payload), REDIS_7_0)
             if value[0] not in ("string", "stream"):
-                pieces: Any = writing_commands(key, value, deadline_ms, is_small=False)
-                return [(b"MULTI",), (b"UNLINK", key), *pieces, (b"EXEC",)]
+                return self._building(key, value, deadline_ms)
         if self._version is not None and version_of(payload) not in (REDIS_7_0, self._version):
             value = load_value(payload, body_bytes(payload), version_of(payload))
             if isinstance(value[1], ExpiringHash) and self._version < REDIS_7_4:
@@ -160,5 +171,13 @@ class Destination:
                     f"the hash {shown(key)} has field deadlines, which {self._server.name} does "
                     "not support: export to Redis 7.4, Valkey 9.0 or later"
                 )
-            payload = seal(dump_value(value, self._version), self._version)
+            payload = self._payload_of(value)
         return [(b"RESTORE", key, deadline_ms, payload, b"REPLACE", b"ABSTTL")]
+
+    def _building(self, key: bytes, value: Neutral, deadline_ms: int) -> list[Call]:
+        pieces: Any = writing_commands(key, value, deadline_ms, False, self._payload_of)
+        return [(b"MULTI",), (b"UNLINK", key), *pieces, (b"EXEC",)]
+
+    def _payload_of(self, value: Neutral) -> bytes:
+        version = self._version or REDIS_8_8
+        return seal(dump_value(value, version), version)

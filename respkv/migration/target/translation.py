@@ -20,7 +20,7 @@ from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
 from respkv.remote.capacity import UPGRADE
-from respkv.semantics import JSON_REPLAY_SEMANTICS
+from respkv.semantics import JSON_REPLAY_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.run import Argv
 
 # The target's database, a key of the command or b"", and the command with its name in upper case
@@ -155,7 +155,9 @@ class Translator:
             self._unsupported.add(kind, argv[1])
             return [b"DEL", argv[1]]
         version = version_of(payload)
-        if payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9):
+        # An older target would misread the short back-lengths of these versions.
+        may_misread = version >= REDIS_8_8 and self._deployment.semantics < PAYLOAD_SEMANTICS
+        if payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9) or may_misread:
             name, content = load_value(payload, body_bytes(payload), version)
             if name == JSON_TYPE and self._has_redis_json:  # which has parsed the text again
                 content = as_redis_stores(content)

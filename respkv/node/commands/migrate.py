@@ -12,15 +12,17 @@ from typing import Any, Final
 from hiredis import ReplyError
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.generic.dump_restore import dump
+from respkv.commands.generic.dump_restore import dumped_value
 from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.routing import spans_slots
 from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
-from respkv.errors import BadSyntax, CommandError, CrossSlot, Moved
+from respkv.errors import BadDataFormat, BadPayload, BadSyntax, CommandError, CrossSlot, Moved
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.slots import slot_of
+from respkv.keyspace.type_table.table import ambiguous_value_in, safe_payload_of
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
+from respkv.network.stream_sender import StreamSender, TargetRefused
 from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
@@ -33,6 +35,7 @@ from respkv.wire.run import Argv, encode_command
 TIMEOUT_MS: Final = 1000  # if the given timeout is not positive
 KEYS_PER_READ: Final = 16
 REPLY_BYTES_MAX: Final = 64 << 10
+_UNREADABLE: Final = (BadPayload.default_text, BadDataFormat.default_text)
 
 # A key to migrate: its name, its DUMP payload, its TTL in milliseconds (0: none), and the WATCH
 # state that detects later changes.
@@ -229,12 +232,25 @@ class MigrationTask:
                 refused = await _read_error(reader, replies, seconds)
                 refusal = refused if refusal is None else refusal
             is_admitted = refusal is None
+            streams = []
             for dumped in dumped_keys:
                 refused = await _read_error(reader, replies, seconds)
                 if refused is None and is_admitted:
                     sent.append(dumped)
+                elif (
+                    is_admitted
+                    and refused in _UNREADABLE
+                    and (stream := ambiguous_value_in(dumped[1]))
+                ):
+                    streams.append((dumped, stream))
                 elif refusal is None:
                     refusal = refused
+            sender = StreamSender(reader, writer, seconds, self._session.node.in_cluster_mode)
+            for dumped, stream in streams:
+                await sender.send(dumped[0], stream, dumped[2], self._options.replaces)
+                sent.append(dumped)
+        except TargetRefused as error:
+            refusal = refusal or error.message
         except (OSError, EOFError, ValueError):
             return sent, CommandError(b"IOERR error or timeout %b target instance" % doing)
         if refusal is None:
@@ -324,8 +340,9 @@ def dump_keys(keyspace: Keyspace, argv: Argv) -> Any:
     """Dump the existing keys among argv[1:], with their TTLs and WATCH states."""
     dumped_keys: list[DumpedKey] = []
     for key in dict.fromkeys(argv[1:]):
-        payload = dump(keyspace, [b"DUMP", key])
-        if payload is not None:
+        value = dumped_value(keyspace, key)
+        if value is not None:
+            payload = safe_payload_of(value)
             deadline_ms = keyspace.deadline(key)
             ttl_ms = 0 if deadline_ms is None else max(deadline_ms - keyspace.context.leader_ms, 1)
             dumped_keys.append((key, payload, ttl_ms, keyspace.watched(keyspace.db_index, key)))
