@@ -22,6 +22,7 @@ MUST_HAPPEN = (
     "seeds with appendfsync everysec",
     "seeds with appendfsync no",
     "unsynced entries lost",
+    "memory limits",
     "bootstrap requests",
     "bootstraps refused",
     "crashes during bootstrap",

@@ -9,6 +9,7 @@ if TYPE_CHECKING:
 
 POLICIES = ("volatile-random", "volatile-ttl", "volatile-lru", "volatile-lfu", "noeviction")
 ALL_KEYS_POLICIES = ("allkeys-random", "allkeys-lru", "allkeys-lfu")
+MEMORY_SCALE = 1024  # so that the index of a few keys fills a limit of about 100 MiB
 
 
 def appendfsync_of(seed: int) -> str:
@@ -25,6 +26,7 @@ class Options:
         self.survives_power_loss = True  # False: the checkers need every write, so nodes are killed
         self.may_lose_writes = False  # those that a power loss takes before their sync
         self.policies: tuple[str, ...] = POLICIES[:2]  # during a shortage of memory
+        self.with_memory_limits = False
         self._cluster = cluster
 
     def draw(self) -> None:
@@ -45,6 +47,9 @@ class Options:
             "maxmemory": ("0", "1gb")[pick(2)],
             "maxmemory-policy": self.policies[pick(len(self.policies))],
         }
+        self.with_memory_limits = pick(4) == 0
+        if self.with_memory_limits:
+            self.given["memory-limit"] = ("0", "4gb")[pick(2)]
         self.syncs_every_write = policy == "always"
         self.may_lose_writes = not (self.syncs_every_write or needs_every_write)
         self.survives_power_loss = self.syncs_every_write or self.may_lose_writes
@@ -55,6 +60,20 @@ class Options:
         """Schedule the faults that only these options make dangerous."""
         if self.may_lose_writes:
             self._cluster.world.after(6 * SECOND, self._outlive_the_others)
+        if self.with_memory_limits:
+            for node in self._cluster.nodes.values():
+                node.memory_scale = MEMORY_SCALE
+            self._cluster.world.after(3 * SECOND, self._change_memory_limits)
+
+    def _change_memory_limits(self) -> None:
+        """Give some nodes a low limit, as `docker update` does, and take it from the others."""
+        world, is_over = self._cluster.world, self._cluster.faults.over
+        for node in self._cluster.nodes.values():
+            is_limited = not is_over and world.happens(400)
+            node.group_memory_limit = world.between(81, 200) << 20 if is_limited else 0
+            world.count("memory limits", is_limited)
+        if not is_over:
+            world.after(world.between(500, 2500) * MILLISECOND, self._change_memory_limits)
 
     def _outlive_the_others(self) -> None:
         """Cut a leader off, and the power of all other nodes: it alone has the last writes."""
