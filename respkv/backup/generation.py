@@ -5,17 +5,16 @@ The format is documented in `docs/backup-format.md`.
 """
 
 import json
-import re
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
+from respkv import file_names
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.log_range import SPLIT_OFF, LogRange, Position
 from respkv.backup.objects import read_object, write_object
 from respkv.backup.store.interface import Store
 from respkv.keyspace.slots import Layout
 
-_FOLDER: Final = re.compile(r"generation-(\d{8})")
 _ROUND_MS: Final = 250  # under load, a round also fetches entries that are about this much too new
 
 
@@ -139,10 +138,20 @@ def mark_complete(store: Store, number: int) -> None:
     store.delete([_marker_name(number)])
 
 
+def stored_objects(store: Store, number: int) -> list[str]:
+    """Return the names of a generation's objects, finished or not, without the user's files."""
+    names = store.objects(folder_name(number))
+    return [name for name in names if _is_object(name.removesuffix(".new"))]
+
+
+def _is_object(name: str) -> bool:
+    return bool(file_names.BACKUP_OBJECT.fullmatch(name))
+
+
 def delete_generation(store: Store, number: int) -> None:
     """Delete a generation. If that is interrupted, the rest stays marked as incomplete."""
     marker = _marker_name(number)
-    names = store.objects(folder_name(number))
+    names = stored_objects(store, number)
     if marker not in names:
         try:
             mark_incomplete(store, number)
@@ -162,7 +171,7 @@ def check_objects_exist(store: Store, head: Head) -> None:
 
 def refuse_data_directory(store: Store) -> None:
     """Raise a `BackupError` if the URL is a node's data directory."""
-    if store.get("identity") is not None:
+    if (store.get("identity") or b"").startswith(b"respkv "):
         raise BackupError(
             f"{store.url} is the data directory of a node, not a backup. To read it, use --from-dir"
         )
@@ -170,7 +179,8 @@ def refuse_data_directory(store: Store) -> None:
 
 def find_generations(store: Store) -> tuple[list[int], list[int]]:
     """Return the numbers of the complete generations and of the incomplete ones, oldest first."""
-    found = sorted([int(match[1]) for match in map(_FOLDER.fullmatch, store.folders()) if match])
+    matches = map(file_names.GENERATION.fullmatch, store.folders(_is_object))
+    found = sorted([int(match[1]) for match in matches if match])
     incomplete = [number for number in found if store.get(_marker_name(number)) is not None]
     return [number for number in found if number not in incomplete], incomplete
 

@@ -2,8 +2,11 @@
 
 import os
 import shutil
+import ssl
 import subprocess
 import time
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from respkv.admin.dev_state import DevError
@@ -12,6 +15,8 @@ from respkv.network.tls.certificates import parse_expiries
 VALIDITY_DAYS: Final = 825  # some clients reject certificates that are valid for longer
 MIN_REMAINING_SECONDS: Final = 86_400  # validity that a certificate must have left to be reused
 _NAMES: Final = "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1"
+_CA_NAME: Final = "respkv dev-cluster"
+_FILES: Final = ("ca.crt", "ca.key", "ca.srl", "node.crt", "node.key", "node.csr", "names")
 _KEY: Final = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
 
 
@@ -21,13 +26,14 @@ class DevCertificates:
     The `openssl` program generates them, unless an earlier start left valid ones.
 
     Raises:
-        DevError: `openssl` is missing or failed.
+        DevError: `openssl` is missing or failed, or the directory has the user's certificates.
     """
 
     def __init__(self, directory: str) -> None:
         self._directory = os.path.join(os.path.abspath(directory), "tls")
         self.ca_file = self._path("ca.crt")
         if not self._are_valid():
+            self._refuse_foreign_files()
             os.makedirs(self._directory, mode=0o700, exist_ok=True)
             self._generate()
 
@@ -52,14 +58,31 @@ class DevCertificates:
             return False
         return len(expiry_times) == 2 and min(expiry_times) > time.time() + MIN_REMAINING_SECONDS
 
+    def _refuse_foreign_files(self) -> None:
+        """The CA's name shows whose files these are. Until there is a CA, the file `names` does."""
+        taken = [path for path in map(self._path, _FILES) if os.path.lexists(path)]
+        if os.path.lexists(self._directory) and not os.path.isdir(self._directory):
+            taken = [self._directory]
+        with suppress(OSError, ValueError):
+            if os.path.exists(self.ca_file) and os.path.getsize(self.ca_file):
+                pem = Path(self.ca_file).read_text("ascii")
+                if _CA_NAME.encode() in ssl.PEM_cert_to_DER_cert(pem):
+                    return
+            elif Path(self._path("names")).read_text("ascii") == _NAMES:
+                return
+        if taken:
+            raise DevError(
+                f"--tls would overwrite {taken[0]}, which dev-cluster did not generate; "
+                f"move {self._directory} away, or choose another --dir"
+            )
+
     def _generate(self) -> None:
+        Path(self._path("names")).write_text(_NAMES, "ascii")
         days = ("-days", str(VALIDITY_DAYS))
         ca_files = ("-keyout", self._path("ca.key"), "-out", self.ca_file)
-        _openssl("req", "-x509", *_KEY, *days, "-subj", "/CN=respkv dev-cluster", *ca_files)
+        _openssl("req", "-x509", *_KEY, *days, "-subj", f"/CN={_CA_NAME}", *ca_files)
         request = ("-keyout", self._path("node.key"), "-out", self._path("node.csr"))
         _openssl("req", "-new", *_KEY, "-subj", "/CN=localhost", *request)
-        with open(self._path("names"), "w", encoding="ascii") as file:
-            file.write(_NAMES)
         signing = ("-CA", self.ca_file, "-CAkey", self._path("ca.key"), "-CAcreateserial")
         files = ("-in", self._path("node.csr"), "-out", self._path("node.crt"))
         _openssl("x509", "-req", *files, *signing, *days, "-extfile", self._path("names"))

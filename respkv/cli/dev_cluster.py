@@ -132,6 +132,8 @@ def _run(options: argparse.Namespace) -> int:
                 "use the same options, or choose another --dir"
             )
     port, nodes = _validate(port, NODES if nodes is None else nodes)
+    if state is None:
+        _refuse_foreign_logs(directory, nodes)
     try:
         os.makedirs(directory, exist_ok=True)
         with tempfile.TemporaryFile(dir=directory):
@@ -140,6 +142,17 @@ def _run(options: argparse.Namespace) -> int:
         raise DevError(f"{directory}: {error.strerror}; choose another --dir") from None
     http_port = _http_port(options, port)
     return Supervisor(directory, port, nodes, http_port, options.replicated, options.tls).run()
+
+
+def _refuse_foreign_logs(directory: str, nodes: int) -> None:
+    if os.path.exists(os.path.join(directory, "node-1", "identity")):  # only the state is gone
+        return
+    for name in ("http.log", *[f"node-{number}.log" for number in range(1, nodes + 1)]):
+        if os.path.lexists(path := os.path.join(directory, name)):
+            raise DevError(
+                f"{path} exists, and dev-cluster needs that name for a log; move it away, or "
+                "choose another --dir"
+            )
 
 
 def _http_port(options: argparse.Namespace, port: int) -> int:

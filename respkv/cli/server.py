@@ -22,6 +22,7 @@ from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
+from respkv.log.directory import holds_data
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError
@@ -29,6 +30,7 @@ from respkv.migration.first_start.phases import preparation
 from respkv.network.listener import check_can_listen
 from respkv.node.acl.files import UsersFile, declared_users
 from respkv.node.host.container_address import image_volume, record_address
+from respkv.node.host.foreign_files import protect_foreign_files
 from respkv.node.host.huge_pages import apply_disable_thp
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import (
@@ -117,10 +119,12 @@ def server(arguments: list[str], serve: Serve = serve_node) -> int:
     requires_auth = (
         config["requirepass"]
         or (users is not None and DEFAULT in users.rules)
-        or any(map(_stores_password, (config["dir"], directory_of(config["dir"], 1))))
+        or _stores_password(
+            directory_of(config["dir"], 1) if config["processes"] else config["dir"]
+        )
     )
     # After `respkv cluster grow`, only the data directory shows that the server is a member.
-    if is_multi_node(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
+    if is_multi_node(config) or os.path.isfile(os.path.join(config["dir"], MEMBERSHIP_FILE)):
         warn_of_empty_secret(config, bool(requires_auth))
     if not requires_auth:
         warn_of_no_password(config)
@@ -134,6 +138,8 @@ def server(arguments: list[str], serve: Serve = serve_node) -> int:
 def _stores_password(directory: str) -> bool:
     """Return whether a data directory holds a password from CONFIG SET or ACL SETUSER."""
     try:
+        if not holds_data(RealFileSystem(), directory):  # so the files are the user's
+            return False
         rules = UsersFile(RealFileSystem(), directory).read().get(DEFAULT)
     except OSError:  # a first start, or the node reports it
         return False
@@ -154,6 +160,7 @@ def _run_node(config: Config, serve: Serve) -> int:
         if is_multi_node(config):
             refuse_redis_data(config)
         refuse_process_directories(config["dir"])
+        protect_foreign_files(config["dir"], is_multi_node(config))
         prepare = preparation(config)
         _check_http_port(config)
         _daemonize(config)

@@ -11,7 +11,6 @@ from respkv.backup.errors import BackupError
 from respkv.backup.history.directory import (
     ReadOnlyFileSystem,
     SavedState,
-    holds_data,
     node_directories,
 )
 from respkv.backup.history.survivors import history_of_directories
@@ -19,11 +18,14 @@ from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
 from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.keyspace.slots import PARTITIONS_MAX
-from respkv.log.damage import LogDamaged, UnknownFormat
+from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
+from respkv.log.directory import holds_data
 from respkv.log.files import DirectoryLocked, FileSystem
+from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment, needed_states, plan_salvage, salvage
 from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_rolled_back
+from respkv.node.host.foreign_files import is_foreign, refuse_irregular_segments
 from respkv.node.multiraft.cluster_file import is_member, stored_membership
 from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
 from respkv.storage.volume import RECORDS
@@ -86,7 +88,14 @@ def wal(arguments: list[str]) -> int:
     except PermissionError as error:
         print(f"respkv wal: {error}; run this as the server's user", file=sys.stderr)
         return 1
-    except (LogDamaged, UnknownFormat, DirectoryLocked, OSError, ValueError) as error:
+    except (
+        LogDamaged,
+        UnknownFormat,
+        ForeignDirectory,
+        DirectoryLocked,
+        OSError,
+        ValueError,
+    ) as error:
         print(f"respkv wal: {error}", file=sys.stderr)
         return 1
 
@@ -96,7 +105,10 @@ def _require_node_directory(path: str, subcommand: str) -> None:
     if (nodes := node_directories(path)) != [path]:
         commands = [f"\n  respkv wal {subcommand} {shlex.quote(each)}" for each in nodes]
         raise ValueError(f"each process in {path} has its own log. Run:{''.join(commands)}")
-    if not (holds_data(path) or "identity" in os.listdir(path)):
+    refuse_irregular_segments(path)
+    fs = RealFileSystem()
+    has_identity = "identity" in fs.names(path) and not is_foreign(path, "identity")
+    if not (holds_data(fs, path) or has_identity):
         raise ValueError(f"{path} holds no WAL; give the server's data directory (its --dir)")
 
 

@@ -441,7 +441,7 @@ def read_config(
     config.given_after_file, config.given = config.given, config.given | given_earlier
     config.read_users()
     config.read_secrets()
-    is_member = bool(membership_file) and os.path.exists(f"{config['dir']}/{membership_file}")
+    is_member = bool(membership_file) and os.path.isfile(f"{config['dir']}/{membership_file}")
     try:
         # In replicated mode, the options give the number of nodes only until bootstrap.
         if config["cluster-enabled"] or not (is_member or config["cluster-join"]):

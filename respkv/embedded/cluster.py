@@ -129,7 +129,7 @@ class Cluster(Service):
     def _ports(self, path: Path, free_port: Callable[[], int]) -> list[list[int]]:
         """Return each node's client port and cluster port, reusing those saved in `path`."""
         first = int(self._options.get("port", 0))
-        if not path.exists():
+        if not os.path.lexists(path):
             chosen = [
                 [first + at if first else free_port(), free_port()] for at in range(self._count)
             ]
@@ -138,7 +138,12 @@ class Cluster(Service):
                 json.dump(chosen, file)
                 file.flush()
                 os.fsync(file.fileno())
-        ports: list[list[int]] = json.loads(path.read_bytes())
+        try:
+            ports = [[int(port), int(bus)] for port, bus in json.loads(path.read_bytes())]
+        except (FileNotFoundError, IsADirectoryError, ValueError, TypeError):
+            ports = []
+        if not ports:
+            raise _foreign(path)
         if len(ports) != self._count or first not in (0, ports[0][0]):
             raise Error(
                 f"{path.parent} holds a cluster with nodes={len(ports)}, port={ports[0][0]}: "
@@ -148,8 +153,11 @@ class Cluster(Service):
 
     def _url_port(self, path: Path, group: Group, children: list[Child]) -> int:
         """Return the balancer's port, reusing the one saved in `path`."""
-        with contextlib.suppress(FileNotFoundError, ValueError):
-            return int(path.read_text())
+        if os.path.lexists(path):
+            with contextlib.suppress(OSError, ValueError):
+                return int(path.read_text())
+            if not path.is_file() or any(path.read_bytes()):  # a crash may have emptied it
+                raise _foreign(path)
         port = group.resources.free_port()
         while port in [child.port for child in children]:  # given or saved ports are not reserved
             port = group.resources.free_port()
@@ -285,3 +293,9 @@ class Cluster(Service):
     def _apply_faults(self) -> None:
         self._group.needs_rebuild = True
         self._group.send_faults()
+
+
+def _foreign(path: Path) -> Error:
+    return Error(
+        f"{path} was not written by respkv, or is damaged: move it away, or choose another dir"
+    )

@@ -56,6 +56,7 @@ class FullDisk:
         self.lock_descriptor = disk.lock_descriptor
         self.unlock = disk.unlock
         self.names = disk.names
+        self.exists = disk.exists
         self.read_disk = disk.read_disk
         self.read_cached = disk.read_cached
         self.advise_random = disk.advise_random

@@ -21,6 +21,7 @@ _CELLS: Final = 8  # 64-bit cells per partition; earlier releases read the same 
 _MARKS_BYTES: Final = _BOOT_ID_BYTES + _PARTITIONS_MAX * _CELLS * 8
 # Follows the cells. Releases up to 0.5.0, whose PASSED is no proof, write the file without it.
 _TRAILER: Final = b"marks 2\n"
+FILE_SIZES: Final = (_MARKS_BYTES, _MARKS_BYTES + len(_TRAILER))
 
 # The cells of a partition.
 APPLYING: Final = 0  # the entry whose commands are running; 0: none
@@ -70,23 +71,32 @@ class ApplyMarks:
         row = min(partition, _PARTITIONS_MAX - 1)
         cells = self._cells[row * _CELLS : (row + 1) * _CELLS]
         _count_crash(cells)
-        name = f"{DIVERGED_PREFIX}{partition}"
-        cells[DIVERGED] |= name in self._fs.names(self._directory)
-        persist = partial(self._persist_divergence, name, cells)
+        cells[DIVERGED] |= bool(self._divergence_files(partition))
+        persist = partial(self._persist_divergence, partition, cells)
         if self._is_mapped:
             return PartitionMarks(cells, persist, self._follows_crash)
         write = partial(self._write_hints, row, cells)
         write()
         return PartitionMarks(cells, persist, self._follows_crash, write)
 
-    def _persist_divergence(self, name: str, cells: memoryview) -> None:
-        fs, path = self._fs, join(self._directory, name)
-        if cells[DIVERGED] == (name in fs.names(self._directory)):
+    def _divergence_files(self, partition: int) -> list[str]:
+        """Return the paths of a partition's marks. They are empty, so other files are the user's."""
+        found, names = [], self._fs.names(self._directory)
+        for name in _divergence_names(partition):
+            if name in names:
+                with closing(self._fs.open(path := join(self._directory, name))) as file:
+                    found += [] if file.size() else [path]
+        return found
+
+    def _persist_divergence(self, partition: int, cells: memoryview) -> None:
+        fs, found = self._fs, self._divergence_files(partition)
+        if cells[DIVERGED] == bool(found):
             return
         if cells[DIVERGED]:
-            with closing(fs.open(path, create=True)) as file:
+            usual, other = [join(self._directory, name) for name in _divergence_names(partition)]
+            with closing(fs.open(other if fs.exists(usual) else usual, create=True)) as file:
                 file.datasync()
-        else:
+        for path in found:
             fs.remove(path)
         fs.sync_directory(self._directory)
 
@@ -103,6 +113,11 @@ class ApplyMarks:
     def _write(self, offset: int, data: bytes | bytearray) -> None:
         with suppress(OSError), closing(self._fs.open(self._path)) as file:
             file.write_at(offset, bytes(data))
+
+
+def _divergence_names(partition: int) -> tuple[str, str]:
+    """Return the name of a partition's mark, and the one to use if the user has taken that."""
+    return f"{DIVERGED_PREFIX}{partition}", f"{DIVERGED_PREFIX}{partition}.respkv"
 
 
 def forget_crashes(fs: FileSystem, directory: str, partition: int) -> None:

@@ -4,18 +4,23 @@ from contextlib import closing, suppress
 from typing import Final
 from zlib import crc32
 
+from respkv import file_names
 from respkv.log.damage import LogDamaged, UnknownFormat, reading
 from respkv.log.durable_end import read_durable_end
 from respkv.log.files import FileSystem, join, replace_file
+from respkv.log.records import SEGMENT_MAGIC
 from respkv.log.segment import segment_name, segment_names
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName, original_names
 
-STATE_PREFIXES: Final = (SNAPSHOT_PREFIX, CHECKPOINT_PREFIX)
 _FORMAT: Final = b"respkv log format "
 _VERSION: Final = b"1"
 CHECKPOINTS_VERSION: Final = b"2"  # the log may begin after a checkpoint that has no snapshot file
 _IDENTITY: Final = "identity"
-_UNFINISHED_SUFFIX: Final = ".new"
+_UNFINISHED: Final = (
+    file_names.UNFINISHED_STATE,
+    file_names.UNFINISHED_SEGMENT,
+    file_names.TEMPORARY,
+)
 _BYTES_MAX: Final = 256
 
 
@@ -61,16 +66,25 @@ def _version_of(fs: FileSystem, directory: str) -> bytes:
     with suppress(LogDamaged):
         if version := _read_version(fs, directory):
             return version
-    names = {at for at in original_names(fs, directory) if not at.endswith(_UNFINISHED_SUFFIX)}
+    names = set(filter(file_names.STATE.fullmatch, original_names(fs, directory)))
     has_snapshots = {name.replace(CHECKPOINT_PREFIX, SNAPSHOT_PREFIX) for name in names} <= names
     return _VERSION if has_snapshots else CHECKPOINTS_VERSION
 
 
+def holds_data(fs: FileSystem, directory: str) -> bool:
+    """Return whether a directory has a WAL segment, a snapshot or a checkpoint."""
+    return _has_states(fs, directory) or bool(segment_names(fs, directory))
+
+
+def _has_states(fs: FileSystem, directory: str) -> bool:
+    return any(map(file_names.STATE.fullmatch, fs.names(directory)))
+
+
 def has_had_log(fs: FileSystem, directory: str) -> bool:
     """Return whether a server has ever created its log in this directory."""
-    if any(name == _IDENTITY or name.startswith(STATE_PREFIXES) for name in fs.names(directory)):
+    if _IDENTITY in fs.names(directory) or holds_data(fs, directory):
         return True
-    return bool(segment_names(fs, directory) or read_durable_end(fs, directory)[0])
+    return bool(read_durable_end(fs, directory)[0])
 
 
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
@@ -79,10 +93,7 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
     Raises:
         LogDamaged: the directory has an identity file, snapshots or a recorded end of its log.
     """
-    names = fs.names(directory)
-    has_snapshots = any(
-        name.startswith(STATE_PREFIXES) and not name.endswith(_UNFINISHED_SUFFIX) for name in names
-    )
+    has_snapshots = _has_states(fs, directory)
     newest = read_durable_end(fs, directory)[1]
     if identity or has_snapshots or newest:
         names = segment_names(fs, directory)
@@ -115,6 +126,19 @@ def state_file(fs: FileSystem, directory: str, state: SnapshotName) -> str:
 
 def remove_unfinished(fs: FileSystem, directory: str) -> None:
     """Remove temporary files that were never renamed; the caller syncs the directory."""
-    for name in fs.names(directory):
-        if name.endswith(_UNFINISHED_SUFFIX):
-            fs.remove(join(directory, name))
+    names = fs.names(directory)
+    fixed = file_names.UNFINISHED_FIXED + file_names.UNFINISHED_OF_MEMBER * ("cluster" in names)
+    for name in names:
+        path = join(directory, name)
+        if (
+            name in fixed
+            or any([pattern.fullmatch(name) for pattern in _UNFINISHED])
+            or (file_names.RECYCLED_SEGMENT.fullmatch(name) and _is_segment(fs, path))
+        ):
+            fs.remove(path)
+
+
+def _is_segment(fs: FileSystem, path: str) -> bool:
+    with suppress(OSError), closing(fs.open(path)) as file:
+        return file.read_at(0, len(SEGMENT_MAGIC)) == SEGMENT_MAGIC
+    return False

@@ -83,7 +83,14 @@ class FileSystem(Protocol):
         ...
 
     def names(self, directory: str) -> list[str]:
-        """Return the names in a directory, sorted."""
+        """Return the sorted names of the regular files in a directory, and of links to such files.
+
+        They may be the user's; see `file_names`.
+        """
+        ...
+
+    def exists(self, path: str) -> bool:
+        """Return whether a name is taken, even by a directory or a dangling link."""
         ...
 
     def open(self, path: str, create: bool = False) -> File:

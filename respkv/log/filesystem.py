@@ -78,8 +78,19 @@ class RealFileSystem:
             os.close(fd)
 
     def names(self, directory: str) -> list[str]:
-        """Return the names in a directory, sorted."""
-        return sorted(os.listdir(directory))
+        """Return the sorted names of the regular files in a directory, and of links to such."""
+        with os.scandir(directory) as entries:
+            return sorted(
+                [
+                    entry.name
+                    for entry in entries
+                    if (os.path.isfile(entry) if entry.is_symlink() else entry.is_file())
+                ]
+            )
+
+    def exists(self, path: str) -> bool:
+        """Return whether a name is taken, even by a directory or a dangling link."""
+        return os.path.lexists(path)
 
     def open(self, path: str, create: bool = False) -> RealFile:
         """Open for reading and writing; `create` makes a new, empty file."""

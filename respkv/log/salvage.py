@@ -1,13 +1,12 @@
 """`respkv wal dump` and `salvage`: prints a WAL, truncates a damaged one, or amends an entry."""
 
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final
 
+from respkv import file_names
 from respkv.entry import NOOP, Entry
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import (
-    STATE_PREFIXES,
     has_identity,
     refuse_missing_log,
     state_file,
@@ -179,10 +178,9 @@ def needed_states(fs: FileSystem, directory: str, plan: SalvagePlan) -> list[str
     }
     needed.update({mark.partition: (mark.index, mark.term) for mark in plan.marks})
     for name in fs.names(directory) if plan.needed else ():
-        with suppress(ValueError):
-            child = SnapshotName(name).partition if name.startswith(STATE_PREFIXES) else -1
-            if child in plan.children and not needed.get(child, (0, 0))[0]:
-                raise LogDamaged(directory, 0, f"the log of partition {child} is lost")
+        child = file_names.partition_in(file_names.STATE, name)
+        if child is not None and child in plan.children and not needed.get(child, (0, 0))[0]:
+            raise LogDamaged(directory, 0, f"the log of partition {child} is lost")
     states = [SnapshotName(snapshot_name(number, *last)) for number, last in needed.items()]
     return [
         state_file(fs, directory, state)

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from respkv import file_names
 from respkv.log.damage import LogDamaged, reading
 from respkv.log.files import FileSystem, join
 from respkv.log.records import (
@@ -35,14 +36,7 @@ def segment_name(number: int) -> str:
 
 def segment_number(name: str) -> int:
     """Return the number in a segment's file name, 0 if this is no segment."""
-    digits = name.removeprefix(_PREFIX)
-    if len(name) != len(_PREFIX) + _DIGITS or len(digits) != _DIGITS:
-        return 0
-    try:
-        number = int(digits, 16)
-    except ValueError:
-        return 0
-    return number if segment_name(number) == name else 0
+    return int(name.removeprefix(_PREFIX), 16) if file_names.SEGMENT.fullmatch(name) else 0
 
 
 def segment_names(fs: FileSystem, directory: str) -> list[str]:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Generator
 from typing import Final
 from zlib import crc32
 
+from respkv import file_names
 from respkv.log.chunks import read_chunks
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
@@ -54,20 +55,33 @@ def checkpoints(fs: FileSystem, directory: str, partition: int) -> list[Snapshot
 
 
 def original_names(fs: FileSystem, directory: str) -> list[str]:
-    """Return the sorted names in a directory, with each mirror under the name of its original."""
-    return sorted({name.removeprefix(MIRROR_PREFIX) for name in fs.names(directory)})
+    """Return the sorted names of the saved states and the engine's files, finished or not.
+
+    Each mirror is listed under the name of its original.
+    """
+    return sorted({at.removeprefix(MIRROR_PREFIX) for at in fs.names(directory) if _is_stored(at)})
+
+
+def _is_stored(name: str) -> bool:
+    return bool(file_names.ENGINE_FILE.fullmatch(name)) or state_partition(name) is not None
+
+
+def state_partition(name: str) -> int | None:
+    """Return the partition of a snapshot or a manifest, finished or not; None for other names."""
+    pattern = file_names.UNFINISHED_STATE if name.endswith(".new") else file_names.STATE
+    return file_names.partition_in(pattern, name)
 
 
 def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
-    names = original_names(fs, directory)
-    found = [SnapshotName(at) for at in names if at.startswith(prefix) and not at.endswith(".new")]
+    copies = filter(file_names.STATE.fullmatch, fs.names(directory))
+    names = sorted({name.removeprefix(MIRROR_PREFIX) for name in copies})
+    found = [SnapshotName(name) for name in names if name.startswith(prefix)]
     return sorted(found, key=lambda snapshot: snapshot.index)
 
 
 def all_names(fs: FileSystem, directory: str, partition: int) -> list[str]:
     """Return every snapshot and manifest of a partition, including unfinished ones."""
-    prefixes = f"{SNAPSHOT_PREFIX}{partition}-", f"{CHECKPOINT_PREFIX}{partition}-"
-    return [at for at in fs.names(directory) if at.removeprefix(MIRROR_PREFIX).startswith(prefixes)]
+    return [name for name in fs.names(directory) if state_partition(name) == partition]
 
 
 def snapshot_head(state: SnapshotName) -> bytes:

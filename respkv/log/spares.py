@@ -12,14 +12,16 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Final
 
+from respkv import file_names
 from respkv.log.files import File, FileSystem, join
-from respkv.log.records import SegmentHeader, pack_segment_header
+from respkv.log.records import SEGMENT_MAGIC, SegmentHeader, pack_segment_header
 from respkv.log.segment import segment_name
 
 SPARES_TARGET: Final = 2
 # Linux caches a write as one folio, and each later write into it visits all of its blocks.
 ZERO_BYTES_PER_STEP: Final = 256 << 10
 _PREFIX: Final = "spare-"
+_HEAD_BYTES: Final = 512
 _UNFINISHED: Final = "spare.new"
 _UNFINISHED_SEGMENT: Final = "segment.new"
 DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)
@@ -55,18 +57,23 @@ class Spares:
     def find(self) -> None:
         """Find the spares left by an earlier process; the caller syncs the directory."""
         for name in self._fs.names(self._directory):
-            digits = name.removeprefix(_PREFIX)
-            if not name.startswith(_PREFIX) or not digits.isdigit():
-                continue
-            self._last_number = max(self._last_number, int(digits))
+            match = file_names.SPARE.fullmatch(name)
             path = join(self._directory, name)
-            file = self._fs.open(path)
-            size = file.size()
-            file.close()
+            if match is None or (size := self._size_if_spare(path)) is None:
+                continue
+            self._last_number = max(self._last_number, int(match[1]))
             if size == self._segment_bytes:
                 self.names.append(name)
             else:
                 self._fs.remove(path)
+
+    def _size_if_spare(self, path: str) -> int | None:
+        """Return None for a user's file: a spare begins with zeros, or with a segment's header."""
+        with suppress(OSError), closing(self._fs.open(path)) as file:
+            head = file.read_at(0, _HEAD_BYTES)
+            if head.startswith(SEGMENT_MAGIC) or (head and not any(head)):
+                return file.size()
+        return None
 
     @property
     def wanted(self) -> bool:
@@ -81,7 +88,8 @@ class Spares:
     def rename(self, path: str) -> str:
         """Give a synced file of a segment's size the name of a spare, and return that for `add`."""
         self._last_number += 1
-        name = f"{_PREFIX}{self._last_number}"
+        while self._fs.exists(join(self._directory, name := f"{_PREFIX}{self._last_number}")):
+            self._last_number += 1
         self._fs.rename(path, join(self._directory, name))
         return name
 

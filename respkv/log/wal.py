@@ -543,7 +543,7 @@ class Wal:
             if segment.size == self.segment_bytes and len(recycling.spares) < missing:
                 recycling.spares.append(self._spares.rename(path))
             else:
-                recycling.obsolete.append(join(self._directory, f"segment-{segment.number}.new"))
+                recycling.obsolete.append(path + ".new")
                 self._fs.rename(path, recycling.obsolete[-1])
         del self._segments[: len(covered)]
         return recycling

@@ -13,13 +13,15 @@ from typing import Any
 
 from respkv import is_compiled
 from respkv.config import Config
-from respkv.errors import LogFailed
+from respkv.errors import CommandError, LogFailed
+from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.hash_logins import Credentials
 from respkv.node.cache_watch import CacheWatch, memory_beside
 from respkv.node.frontend.connection import Connection
+from respkv.node.host.foreign_files import refuse_foreign_member_files
 from respkv.node.host.heap import HeapTrimmer
 from respkv.node.host.http_process import HttpProcess
 from respkv.node.host.huge_pages import keep_using_huge_pages
@@ -254,6 +256,13 @@ class Process(LifeCycle):
         self._sentinel.listen()
         if self.cluster is not None:
             self.cluster.listen()
+
+    def grow(self) -> None:
+        try:
+            refuse_foreign_member_files(self._directory)
+        except (ForeignDirectory, OSError) as error:
+            raise CommandError(os.fsencode(f"ERR {error}")) from None
+        super().grow()
 
     def _close_listeners(self) -> None:
         self._ports.close()

@@ -3,10 +3,10 @@
 from collections.abc import Collection
 from typing import Final
 
+from respkv import file_names
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.files import FileSystem
-from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX, SnapshotName
 from respkv.replica.admission import PENDING_BYTES_MAX
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
@@ -76,9 +76,9 @@ class NodeStorage:
     def remove_strays(self, partitions: Collection[int]) -> None:
         """At startup, remove the files of partitions that are no longer in the WAL."""
         for name in self.volume.fs.names(self.volume.directory):
-            original = name.removeprefix(MIRROR_PREFIX)
-            is_state = original.startswith((SNAPSHOT_PREFIX, CHECKPOINT_PREFIX))
-            owner = SnapshotName(original).partition if is_state else owner_of(name)
+            owner = file_names.partition_in(file_names.STATE, name)
+            if owner is None:
+                owner = owner_of(name)
             if owner is not None and owner not in partitions:
                 self.volume.fs.remove(self.volume.path(name))
 

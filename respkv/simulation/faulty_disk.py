@@ -166,6 +166,10 @@ class FaultyDisk:
         prefix = directory + "/"
         return sorted(name[len(prefix) :] for name in self._names if name.startswith(prefix))
 
+    def exists(self, path: str) -> bool:
+        """Return whether a file exists."""
+        return path in self._names
+
     def open(self, path: str, create: bool = False) -> FaultyFile:
         """Open; `create` makes a new, empty file."""
         if create:

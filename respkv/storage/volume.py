@@ -5,6 +5,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from respkv import file_names
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File, FileSystem, join
 from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, original_names
@@ -213,6 +214,4 @@ def copies_of(name: str) -> list[str]:
 
 def owner_of(name: str) -> int | None:
     """Return the owner of one of the engine's files; None for any other name."""
-    words = name.removeprefix(MIRROR_PREFIX).split("-")
-    is_ours = len(words) == 3 and words[0] in KINDS and words[1].isdecimal() and len(words[2]) == 16
-    return int(words[1]) if is_ours else None
+    return file_names.partition_in(file_names.ENGINE_FILE, name)

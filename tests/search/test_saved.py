@@ -99,5 +99,14 @@ def test_the_file_follows_stops_crashes_damage_and_a_drop(tmp_path):
         assert call(first) == [[2, b"doc:3", b"doc:new"]]
         assert "its checksum is wrong" in server.log_text()
         wait_until(lambda: files() and file.stat().st_size > 100_000)
+        saved = file.read_bytes()
         call("FT.DROPINDEX idx")
         wait_until(lambda: not files())
+
+        server.kill()
+        of_user = server.directory / f"search-{'c' * 32}"
+        of_user.write_text("a cached result")
+        file.write_bytes(saved)
+        file.with_suffix(".tmp").write_bytes(saved[:1000])
+        server.start()
+        wait_until(lambda: list(server.directory.glob("search-*")) == [of_user])

@@ -6,7 +6,13 @@ from dataclasses import replace
 from typing import Final
 
 from respkv.backup.errors import BackupError, Damaged
-from respkv.backup.generation import Head, check_objects_exist, folder_name, read_head, write_head
+from respkv.backup.generation import (
+    Head,
+    check_objects_exist,
+    read_head,
+    stored_objects,
+    write_head,
+)
 from respkv.backup.store.interface import Store
 
 OBJECTS_PER_SECOND: Final = 1000  # that are listed on average: one request to S3
@@ -46,7 +52,7 @@ class PresenceCheck:
         try:
             stored = read_head(self._store, head.number)
         except Damaged:
-            if self._store.objects(folder_name(head.number)):
+            if stored_objects(self._store, head.number):
                 write_head(self._store, head)  # without it, the rest could not even be pruned
             return False
         if (stored.backup_id, stored.created_ms) != (head.backup_id, head.created_ms):

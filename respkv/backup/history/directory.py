@@ -5,11 +5,11 @@ snapshot file. Each unbroken run of batches is a candidate log, and so is each s
 """
 
 import os
-import re
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
+from respkv import file_names
 from respkv.backup.errors import BackupError
 from respkv.backup.history.checkpoint import CheckpointReader, Loss
 from respkv.backup.log_range import SPLIT_OFF, LogRange
@@ -21,7 +21,7 @@ from respkv.keyspace.halves import SplitState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
 from respkv.log.damage import LogDamaged
-from respkv.log.directory import STATE_PREFIXES, has_identity, refuse_missing_log, state_file
+from respkv.log.directory import has_identity, holds_data, refuse_missing_log, state_file
 from respkv.log.entry_index import EntryIndex
 from respkv.log.file_io import RealFile
 from respkv.log.files import join
@@ -37,6 +37,7 @@ from respkv.log.records import (
 from respkv.log.recovery import recover
 from respkv.log.segment import SegmentFile, read_damaged_segment, segment_names
 from respkv.log.snapshot import (
+    MIRROR_PREFIX,
     OUTVOTED_PREFIX,
     SnapshotName,
     original_names,
@@ -165,21 +166,22 @@ class DataDirectory:
         self.topology: Topology | None = None  # may lack the newest child
         self._needed: set[str] = set()  # the states after which the log begins
         self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
-        prefixes: tuple[str, ...] = STATE_PREFIXES
+        patterns = [file_names.STATE]
         if os.path.isdir(path):
             self._lock(resources)
             names = original_names(self.fs, self.path)
-            self._inspect(names)
+            self._inspect()
         elif os.path.exists(path):
             self.path, names = os.path.dirname(path) or ".", [os.path.basename(path)]
-            prefixes += (OUTVOTED_PREFIX,)
+            patterns.append(file_names.OUTVOTED)
         else:
             raise BackupError(f"{path} does not exist; give a node's data directory (its --dir)")
-        self._states: list[SavedState] = []
-        for name in sorted(names):
-            if name.startswith(prefixes):
-                with suppress(ValueError):  # an unfinished file, or a foreign one
-                    self._states.append(SavedState(self.path, name))
+        self._states = [
+            SavedState(self.path, name)
+            for name in names
+            if any([pattern.fullmatch(name) for pattern in patterns])
+            and not name.startswith(MIRROR_PREFIX)
+        ]
         if not (self.has_log or self._states):
             raise BackupError(
                 f"{path} holds no WAL and no snapshot of respkv; give a node's data directory "
@@ -198,11 +200,11 @@ class DataDirectory:
                 "respkv backup create"
             )
 
-    def _inspect(self, names: list[str]) -> None:
+    def _inspect(self) -> None:
         fs, path = self.fs, self.path
         self.has_log = bool(segment_names(fs, path))
         try:
-            if cluster_file.FILE in names:
+            if cluster_file.FILE in fs.names(path):
                 self.initial_cluster = cluster_file.initial_cluster_in(fs, path)
                 self.topology = cluster_file.stored_membership(fs, path)[1]
             if has_identity(fs, path) and not self.has_log:
@@ -260,17 +262,12 @@ class DataDirectory:
 
 def node_directories(path: str) -> list[str]:
     """Return the subdirectories with data if `path` is the --dir of `--processes`, or else itself."""
-    if not os.path.isdir(path) or holds_data(path):
-        return [path]
-    names = sorted([name for name in os.listdir(path) if re.fullmatch(r"process-\d+", name)])
-    return list(filter(holds_data, [os.path.join(path, name) for name in names])) or [path]
-
-
-def holds_data(directory: str) -> bool:
-    """Return whether a directory has a WAL segment, a snapshot or a checkpoint."""
     fs = ReadOnlyFileSystem()
-    has_snapshot = any([name.startswith(STATE_PREFIXES) for name in fs.names(directory)])
-    return has_snapshot or bool(segment_names(fs, directory))
+    if not os.path.isdir(path) or holds_data(fs, path):
+        return [path]
+    names = sorted(filter(file_names.PROCESS_DIRECTORY.fullmatch, os.listdir(path)))
+    paths = [os.path.join(path, name) for name in names]
+    return [each for each in paths if os.path.isdir(each) and holds_data(fs, each)] or [path]
 
 
 def describe_damage(damage: LogDamaged) -> str:

@@ -1,7 +1,8 @@
 """A store in a local directory. Each object is a file that only its owner can read."""
 
 import os
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from respkv.backup.errors import BackupError, Busy
@@ -25,7 +26,8 @@ class DirectoryStore:
     def get(self, name: str) -> bytes | None:
         """Return a file's contents, or None."""
         path = os.path.join(self.url, name)
-        with _explained("read", path), suppress(FileNotFoundError), open(path, "rb") as file:
+        absent = suppress(FileNotFoundError, IsADirectoryError)
+        with _explained("read", path), absent, open(path, "rb") as file:
             return file.read()
         return None
 
@@ -57,17 +59,21 @@ class DirectoryStore:
                     with suppress(OSError):  # it is not empty, or another process was faster
                         os.rmdir(path)
 
-    def folders(self) -> list[str]:
-        """Return the subdirectories that hold a finished file, or cannot be read."""
+    def folders(self, is_wanted: Callable[[str], bool]) -> list[str]:
+        """Return the subdirectories that hold a wanted file, or cannot be read."""
         return [
             folder
-            for folder in self._list("")
-            if os.path.isdir(os.path.join(self.url, folder)) and self._may_hold_objects(folder)
+            for folder in self._top_names()
+            if os.path.isdir(os.path.join(self.url, folder)) and self._may_hold(folder, is_wanted)
         ]
 
     def objects(self, folder: str) -> list[str]:
         """Return a subdirectory's files, including unfinished ones."""
-        return [f"{folder}/{name}" for name in self._list(folder)]
+        path = os.path.join(self.url, folder)
+        with _explained("read", path), suppress(FileNotFoundError), os.scandir(path) as entries:
+            files = [entry for entry in entries if not entry.is_dir(follow_symlinks=False)]
+            return sorted([f"{folder}/{entry.name}" for entry in files])
+        return []
 
     @contextmanager
     def lock(self) -> Iterator[None]:
@@ -80,6 +86,11 @@ class DirectoryStore:
             with _explained("write to", self.url):
                 if not system.try_lock(fd):
                     raise Busy(self.url, system.read_at(fd, 256, 0).decode(errors="replace"))
+                if not re.fullmatch(rb"process \d+ on .*|\0*", system.read_at(fd, 512, 0)):
+                    raise BackupError(
+                        f"{self._lock_path} was not written by respkv, which needs that name: "
+                        "move it away, or use another directory"
+                    )
                 os.ftruncate(fd, 0)
                 system.write_at(fd, writer_name().encode(), 0)
             self._lock_fd = fd
@@ -100,16 +111,15 @@ class DirectoryStore:
             "stopped writing: check the directory, and run the command again"
         )
 
-    def _may_hold_objects(self, folder: str) -> bool:
+    def _may_hold(self, folder: str, is_wanted: Callable[[str], bool]) -> bool:
         try:
-            return any(not name.endswith(".new") for name in self._list(folder))
+            return any(map(is_wanted, self.objects(folder)))
         except BackupError:  # such as lost+found; only a caller that needs the folder fails
             return True
 
-    def _list(self, folder: str) -> list[str]:
-        path = os.path.join(self.url, folder)
-        with _explained("read", path), suppress(FileNotFoundError):
-            return self._fs.names(path)
+    def _top_names(self) -> list[str]:
+        with _explained("read", self.url), suppress(FileNotFoundError):
+            return sorted(os.listdir(self.url))
         return []
 
     def _make_directory(self, path: str) -> None:

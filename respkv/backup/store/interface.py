@@ -2,6 +2,7 @@
 
 import os
 import socket
+from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Final, Protocol
 
@@ -25,8 +26,8 @@ class Store(Protocol):
     def delete(self, names: list[str]) -> None:
         """Delete objects; those that do not exist are ignored."""
 
-    def folders(self) -> list[str]:
-        """Return the names of the folders that hold objects."""
+    def folders(self, is_wanted: Callable[[str], bool]) -> list[str]:
+        """Return the names of the folders that hold an object whose full name `is_wanted`."""
 
     def objects(self, folder: str) -> list[str]:
         """Return the full names of a folder's objects."""

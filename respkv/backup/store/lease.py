@@ -23,6 +23,7 @@ FRESH_SECONDS: Final = 5  # the holder writes only this long after it began a su
 EXPIRY_SECONDS: Final = 10
 WATCH_SECONDS: Final = 0.5
 CONFLICTS_MAX: Final = 20  # in a row; more mean that the store's conditions never hold
+_UNKNOWN_HOLDER: Final = "an unknown process"
 
 
 class Lease:
@@ -47,6 +48,11 @@ class Lease:
         """
         found = self._bucket.get(LOCK)
         if found and found.data:
+            if _holder(found) == _UNKNOWN_HOLDER:
+                raise BackupError(
+                    f"{self._bucket.url}/{LOCK} was not written by respkv, which needs that name: "
+                    "move it away, or use another prefix"
+                )
             found = self._watch(found)
         self._etag = found.etag if found else None
         if (holder := self._write()) is not None:
@@ -140,4 +146,4 @@ def _holder(lease: Stored) -> str:
     try:
         return str(json.loads(lease.data)["writer"])
     except (ValueError, KeyError, TypeError):
-        return "an unknown process"
+        return _UNKNOWN_HOLDER

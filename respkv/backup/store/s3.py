@@ -1,6 +1,6 @@
 """A store in an S3 bucket. This module needs obstore, which the extra `s3` installs."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -55,9 +55,15 @@ class S3Store:
         for name in names:
             self._etags.pop(name, None)
 
-    def folders(self) -> list[str]:
-        """Return the folders that hold an object."""
-        return [folder for folder in self._bucket.prefixes() if self._bucket.names(folder, 1)]
+    def folders(self, is_wanted: Callable[[str], bool]) -> list[str]:
+        """Return the folders that hold a wanted object, which is usually their first."""
+        names = self._bucket.names
+        return [
+            folder
+            for folder in self._bucket.prefixes()
+            if (first := names(folder, 1))
+            and (any(map(is_wanted, first)) or any(map(is_wanted, names(folder))))
+        ]
 
     def objects(self, folder: str) -> list[str]:
         """Return the full names of a folder's objects."""

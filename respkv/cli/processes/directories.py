@@ -5,19 +5,16 @@ server refuses to start.
 """
 
 import os
-import re
-from typing import Final
 
+from respkv import file_names
 from respkv.cluster.topology import Topology
 from respkv.log.damage import ForeignDirectory
-from respkv.log.directory import STATE_PREFIXES
+from respkv.log.directory import holds_data
 from respkv.log.filesystem import RealFileSystem
-from respkv.log.segment import segment_names
 from respkv.node.cluster.rollback_guard import is_marked_removed
+from respkv.node.host.foreign_files import is_foreign, refuse_foreign_file
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.multiraft.cluster_file import stored_membership
-
-_NAME: Final = re.compile(r"process-([1-9][0-9]*)")
 
 
 def directory_of(top: str, number: int) -> str:
@@ -72,7 +69,8 @@ class NodeDirectories:
         """Check that `count` nodes use all data in the directory.
 
         Raises:
-            ForeignDirectory: it holds a single node's data, or that of more than `count` members.
+            ForeignDirectory: it holds a single node's data, or that of more than `count` members, or
+                a file of the user has a name that the supervisor needs.
         """
         if _has_data(self._top):
             raise ForeignDirectory(
@@ -81,6 +79,14 @@ class NodeDirectories:
                 "cluster node with --cluster-join, respkv cluster add and respkv cluster remove, "
                 "and otherwise with respkv backup and respkv restore"
             )
+        refuse_foreign_file(self._top, "lock")
+        for number in range(1, count + 1):
+            path = directory_of(self._top, number)
+            if os.path.lexists(path) and not os.path.isdir(path):
+                raise ForeignDirectory(
+                    f"{path} is not a directory, and process {number} needs that name for its "
+                    "data. Move it away, or choose another directory with --dir"
+                )
         unused = [number for number in self._stored if number > count and self._is_needed(number)]
         if unused:
             node_ids = " ".join(filter(None, [self._stored[number][0] for number in unused]))
@@ -105,14 +111,14 @@ class NodeDirectories:
 
 def _used_numbers(top: str) -> list[int]:
     names = os.listdir(top) if os.path.isdir(top) else []
-    numbers = [int(match[1]) for match in map(_NAME.fullmatch, names) if match]
+    numbers = [int(at[1]) for at in map(file_names.PROCESS_DIRECTORY.fullmatch, names) if at]
     return sorted([number for number in numbers if _has_data(directory_of(top, number))])
 
 
 def _has_data(directory: str) -> bool:
     if not os.path.isdir(directory):
         return False
-    names = os.listdir(directory)
-    has_snapshot = any([name.startswith(STATE_PREFIXES) for name in names])
-    has_segments = bool(segment_names(RealFileSystem(), directory))
-    return MEMBERSHIP_FILE in names or has_snapshot or has_segments
+    fs = RealFileSystem()
+    if holds_data(fs, directory):
+        return True
+    return MEMBERSHIP_FILE in fs.names(directory) and not is_foreign(directory, MEMBERSHIP_FILE)

@@ -6,6 +6,7 @@ import os
 import socket
 import time
 
+from respkv import file_names
 from respkv.cli.suggestions import parse_options
 from respkv.config import Config
 from respkv.config.options import OPTIONS
@@ -34,7 +35,7 @@ class _Finding:
 def _measure_syncs(directory: str) -> _Finding:
     fs = RealFileSystem()
     fs.make_directory(directory)
-    path = join(directory, "doctor.tmp")
+    path = join(directory, file_names.temporary_name("doctor", fs.random_salt()))
     file = fs.open(path, create=True)
     times: list[float] = []
     try:

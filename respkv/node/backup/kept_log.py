@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from respkv import file_names
 from respkv.entry import Entry
 from respkv.log.entry_block import is_intact, pack_block
 from respkv.log.files import FileSystem, join
@@ -43,9 +44,9 @@ class KeptLog:
     def find(self) -> None:
         """Find the files that an earlier process wrote."""
         for name in self._fs.names(self._directory):
-            if name.startswith(PREFIX):
-                with suppress(ValueError), closing(self._fs.open(self._path(name))) as file:
-                    partition, after, last = name.removeprefix(PREFIX).split("-")
+            if match := file_names.KEPT_LOG.fullmatch(name):
+                with closing(self._fs.open(self._path(name))) as file:
+                    partition, after, last = match.groups()
                     kept = KeptFile(int(partition), int(after, 16), int(last, 16))
                     self.sizes[kept] = file.size()
 

@@ -1,7 +1,9 @@
 """Atomic replacement of an operator's file, for CONFIG REWRITE and ACL SAVE."""
 
 import os
+import secrets
 
+from respkv import file_names
 from respkv.config import Config, ConfigError
 from respkv.config.file import file_text
 from respkv.config.rewrite import note_rewritten, rewritten
@@ -30,7 +32,7 @@ def write_atomically(path: str, content: bytes) -> None:
     """
     path = os.path.realpath(path)  # replace a symbolic link's target, not the link
     mode = os.stat(path).st_mode & 0o777 if os.path.exists(path) else 0o600
-    temporary = f"{path}.{os.getpid()}.new"
+    temporary = file_names.temporary_name(path, secrets.randbits(64))
     try:
         with open(temporary, "wb") as file:
             os.chmod(temporary, mode)

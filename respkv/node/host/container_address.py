@@ -56,11 +56,22 @@ def record_address(config: "Config") -> None:
     if volume := image_volume():
         with contextlib.suppress(OSError):  # the probes then use the environment
             os.makedirs(volume, 0o700, exist_ok=True)
+            if _is_foreign(os.path.join(volume, FILE)):
+                return
             # Overwritten in place, which also works on a full disk.
             descriptor = os.open(os.path.join(volume, FILE), os.O_WRONLY | os.O_CREAT, 0o600)
             with open(descriptor, "w", encoding="ascii") as file:
                 json.dump([_scope(), _options_for(config)], file)
                 file.truncate()
+
+
+def _is_foreign(path: str) -> bool:
+    """Return whether the name is taken by anything but a record, which a crash may have emptied."""
+    if not os.path.isfile(path):
+        return os.path.lexists(path)
+    with open(path, "rb") as file:
+        content = file.read(4096)
+    return any(content) and not (content.startswith(b'[["') and b'"tls_cacert": ' in content)
 
 
 def recorded_options() -> dict[str, Any]:

@@ -7,6 +7,8 @@ import time
 from collections.abc import Container
 from typing import Final
 
+from respkv import file_names
+from respkv.log.filesystem import RealFileSystem
 from respkv.log.segment import segment_number
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX
 from respkv.storage.volume import INDEX
@@ -18,7 +20,7 @@ _BAR_CELLS: Final = 40
 
 def _is_loaded(name: str, names: Container[str]) -> bool:
     """Return whether a file counts: not records, nor a snapshot that has a checkpoint."""
-    if name.endswith(".new"):
+    if not (file_names.STATE.fullmatch(name) or file_names.ENGINE_FILE.fullmatch(name)):
         return False
     if name.startswith(SNAPSHOT_PREFIX):
         return name.replace(SNAPSHOT_PREFIX, CHECKPOINT_PREFIX) not in names
@@ -33,12 +35,12 @@ class LoadingProgress:
         self.log_bytes = 0
         self.loaded_bytes = 0
         state_bytes = 0
-        entries = {entry.name: entry for entry in os.scandir(directory)}
-        for name, entry in entries.items():
+        names = set(RealFileSystem().names(directory))
+        for name in names:
             if segment_number(name):
-                self.log_bytes += entry.stat().st_size
-            elif _is_loaded(name, entries):
-                state_bytes += entry.stat().st_size
+                self.log_bytes += os.path.getsize(os.path.join(directory, name))
+            elif _is_loaded(name, names):
+                state_bytes += os.path.getsize(os.path.join(directory, name))
         self.total_bytes = 2 * self.log_bytes + state_bytes
         self._read_bytes = 0
         self._shown = -1

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from respkv import file_names
+from respkv.log.filesystem import RealFileSystem
 from respkv.replica.runtime import Runtime
 from respkv.search.arguments import quoted
 from respkv.search.indexer import Indexer, LocalIndex
@@ -25,6 +27,7 @@ STALE_SHARE: Final = 10  # with more changes than this fraction of its documents
 QUIET_SECONDS: Final = 2.0  # without a change, before a save; each failed one doubles that
 STOP_SECONDS: Final = 5.0  # for the saves of a stopping node
 FREE_SIZES: Final = 4  # a save needs this many times the size of the index free on the disk
+_HEAD_BYTES: Final = 512
 
 
 @dataclass
@@ -44,9 +47,13 @@ class SavedIndexes:
     def __init__(self, runtime: Runtime, directory: str) -> None:
         self._runtime, self._directory = runtime, directory
         self._states: dict[LocalIndex, _State] = {}
-        self._names: set[str] = set()  # of the files
+        found: set[str] = set()
         with suppress(OSError):
-            self._names = {name for name in os.listdir(directory) if name.startswith(PREFIX)}
+            found.update(
+                filter(file_names.SEARCH_INDEX.fullmatch, RealFileSystem().names(directory))
+            )
+        self._names = {name for name in found if _is_index(os.path.join(directory, name))}
+        self._unproven = found - self._names  # the user's, unless a definition has that fingerprint
         self._is_saving = False
         self._deadline = float("inf")
 
@@ -57,6 +64,9 @@ class SavedIndexes:
         state = self._states[local] = _State(
             PREFIX + fingerprint(local.index.name, local.arguments)
         )
+        if state.file_name in self._unproven:  # it is damaged
+            self._unproven.remove(state.file_name)
+            self._names = self._names | {state.file_name}
         if state.file_name not in self._names or not local.is_in_long_build():
             return
         loaded: list[Index] = []
@@ -149,6 +159,14 @@ class SavedIndexes:
         for local, state in self._states.items():
             if _needs_saving(local, state) and not local.is_changing():
                 self._save(local, state, local.changes, False)
+
+
+def _is_index(path: str) -> bool:
+    """Return whether a file begins like a pickled index, or with nothing, as after a crash."""
+    with suppress(OSError), open(path, "rb") as file:
+        head = file.read(_HEAD_BYTES)
+        return (head.startswith(b"\x80\x05") and b"respkv.search." in head) or not any(head)
+    return False
 
 
 def _is_stale(local: LocalIndex, state: _State) -> bool:

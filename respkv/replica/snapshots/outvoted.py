@@ -4,7 +4,8 @@ import logging
 from functools import partial
 from typing import Final
 
-from respkv.log.snapshot import OUTVOTED_PREFIX, SNAPSHOT_PREFIX, SnapshotName
+from respkv import file_names
+from respkv.log.snapshot import OUTVOTED_PREFIX, SnapshotName
 from respkv.replica.snapshots.saved_states import SavedStates
 
 logger = logging.getLogger("respkv")
@@ -47,6 +48,7 @@ class OutvotedState:
             self._name = OUTVOTED_PREFIX + state.name
 
     def _find(self) -> str:
-        start = f"{OUTVOTED_PREFIX}{SNAPSHOT_PREFIX}{self._saved.base.partition}-"
-        names = self._volume.fs.names(self._volume.directory)
-        return next((name for name in names if name.startswith(start)), "")
+        for name in self._volume.fs.names(self._volume.directory):
+            if file_names.partition_in(file_names.OUTVOTED, name) == self._saved.base.partition:
+                return name
+        return ""
