@@ -21,6 +21,7 @@ _HEAD: Final = struct.Struct("<8sIQQI")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 CHECKPOINT_PREFIX: Final = "checkpoint-"
 MIRROR_PREFIX: Final = "mirror-"  # the second copy of a manifest or an index file
+_MIRRORS: Final = (MIRROR_PREFIX + CHECKPOINT_PREFIX, MIRROR_PREFIX + "index-")
 OUTVOTED_PREFIX: Final = "outvoted-"  # a snapshot file that only an operator uses
 INHERITED_INDEX: Final = 1  # a child's log begins after this entry of term 1, which has no files
 _READ_AHEAD_BYTES: Final = 16 << 10
@@ -55,15 +56,9 @@ def checkpoints(fs: FileSystem, directory: str, partition: int) -> list[Snapshot
 
 
 def original_names(fs: FileSystem, directory: str) -> list[str]:
-    """Return the sorted names of the saved states and the engine's files, finished or not.
-
-    Each mirror is listed under the name of its original.
-    """
-    return sorted({at.removeprefix(MIRROR_PREFIX) for at in fs.names(directory) if _is_stored(at)})
-
-
-def _is_stored(name: str) -> bool:
-    return bool(file_names.ENGINE_FILE.fullmatch(name)) or state_partition(name) is not None
+    """Return the sorted names in a directory, with each mirror under the name of its original."""
+    names = fs.names(directory)
+    return sorted({at[len(MIRROR_PREFIX) :] if at.startswith(_MIRRORS) else at for at in names})
 
 
 def state_partition(name: str) -> int | None:
@@ -73,9 +68,8 @@ def state_partition(name: str) -> int | None:
 
 
 def _saved(fs: FileSystem, directory: str, prefix: str) -> list[SnapshotName]:
-    copies = filter(file_names.STATE.fullmatch, fs.names(directory))
-    names = sorted({name.removeprefix(MIRROR_PREFIX) for name in copies})
-    found = [SnapshotName(name) for name in names if name.startswith(prefix)]
+    names = [name for name in original_names(fs, directory) if name.startswith(prefix)]
+    found = [SnapshotName(name) for name in names if file_names.STATE.fullmatch(name)]
     return sorted(found, key=lambda snapshot: snapshot.index)
 
 

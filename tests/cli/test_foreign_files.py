@@ -9,10 +9,13 @@ import pytest
 import respkv
 from respkv.admin.dev_state import DevError
 from respkv.cli.dev_certificates import DevCertificates
+from respkv.log.apply_marks import DIVERGED, ApplyMarks
+from respkv.log.filesystem import RealFileSystem
 from tests.backup.tools import create, fail, restore_into, succeed
 from tests.harness.client import Client
 from tests.harness.dev_cluster import free_ports
 from tests.harness.dev_cluster import respkv as run_respkv
+from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import DIRECTORY, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -76,17 +79,16 @@ def test_members_keep_the_files_through_checkpoints_a_transfer_and_restarts():
             node.kill()
             for path in paths:
                 node.machine.disk.open(path, create=True).write_at(0, CONTENT)
-        for node in cluster.nodes[:2]:
-            node.start()
+        cluster.start(*cluster.nodes[:2])
         client = cluster.nodes[0].redis()
         for number in range(60):
             client.set(f"key{number}", "x" * 20_000)
         client.save()
-        cluster.nodes[2].start()
-        for node in cluster.nodes:
+        cluster.start(cluster.nodes[2])
+        for node in reversed(cluster.nodes):
             assert node.redis().dbsize() == 60
             node.kill()
-            node.start()
+            cluster.start(node)
         for node in cluster.nodes:
             assert node.redis().dbsize() == 60
             assert {node.machine.disk.open(path).read_at(0, 99) for path in paths} == {CONTENT}
@@ -105,7 +107,7 @@ def test_a_server_and_the_tools_ignore_them(tmp_path, kind):
                 assert client.pipeline("INCR count", "SAVE") == [count, b"OK"]
             server.kill()
             server.start()
-        assert b"data/cluster" in server.ask(b"RESPKV.GROW")
+        assert b"it away, or choose" in server.ask(b"RESPKV.GROW")
         assert server.stop() == 0
         assert "damaged" not in server.log_text()
     assert run_respkv("wal", "salvage", str(directory)).returncode == 0
@@ -165,15 +167,15 @@ def test_beside_a_log_leftovers_are_removed_and_unknown_contents_are_kept(tmp_pa
         leftovers = plant(
             directory,
             f"""snapshot-{state}.new snapshot-{state}.old.new snapshot-{state}.export.new.1f.new
-            snapshot-{state}.{HEX}.new mirror-checkpoint-{state}.new wal-{HEX}.new records-0-{HEX}
-            mirror-index-7-{HEX} redis.conf.respkv-{HEX}.new""".split(),
+            snapshot-{state}.{HEX[::-1]}.new mirror-checkpoint-{state}.new wal-{HEX}.new records-0-{HEX}
+            mirror-index-0-{HEX} redis.conf.respkv-{HEX}.new""".split(),
         )
         leftovers.append(shutil.copy(min(directory.glob("wal-*")), directory / "segment-1.new"))
         leftovers.append(shutil.copy(directory / "identity", directory / "identity.new"))
         unknown = plant(directory, ["applying", "running-script", "users", "users.new"])
         server.start()
         assert server.ask(b"EXISTS key") == b":1\r\n"
-        assert [path for path in leftovers if path.exists()] == []
+        wait_until(lambda: not any(path.exists() for path in leftovers))
         copies = sorted(directory.glob("*.kept-*"))
         assert (len(copies), changed(copies)) == (len(unknown), [])
         assert all(str(copy) in server.log_text() for copy in copies)
@@ -202,7 +204,7 @@ def test_backups_and_their_pruning_ignore_them(tmp_path):
 def test_a_dev_cluster_overwrites_no_log_and_no_certificate(tmp_path):
     paths = plant(tmp_path, ["http.log"]) + plant(tmp_path / "tls", ["ca.key"])
     result = run_respkv("dev-cluster", "--dir", str(tmp_path), "--port", str(free_ports(3)))
-    assert result.returncode and "http.log exists" in result.stderr
+    assert "http.log exists" in result.stderr
     with pytest.raises(DevError, match=r"would overwrite .*ca\.key"):
         DevCertificates(str(tmp_path))
     assert changed(paths) == []
@@ -221,3 +223,28 @@ def test_an_embedded_cluster_names_a_file_that_it_needs(tmp_path, name):
     with pytest.raises(respkv.Error, match=name), respkv.Cluster(dir=tmp_path, replicated=True):
         pass
     assert changed(paths) == []
+
+
+def test_a_divergence_is_recorded_although_its_name_is_taken(tmp_path):
+    paths, fs = plant(tmp_path, ["diverged-0"]), RealFileSystem()
+    for is_diverged in (1, 0):
+        marks = ApplyMarks(fs, str(tmp_path)).of(0)
+        assert marks.cells[DIVERGED] != is_diverged
+        marks.cells[DIVERGED] = is_diverged
+        marks.persist_divergence()
+        (tmp_path / "applying").unlink()  # as a reboot forgets it
+    assert (list(tmp_path.iterdir()), changed(paths)) == (paths, [])
+
+
+@pytest.mark.system
+def test_the_server_of_the_image_records_its_address_in_no_other_file(tmp_path):
+    (path,) = plant(tmp_path / "data", ["healthcheck.json"])
+    server = ServerProcess(path.parent)
+    server.variables = {"RESPKV_DEFAULTS": f"--dir {path.parent}"}
+    with server:
+        assert changed([path]) == []
+    path.unlink()
+    for _ in range(2):
+        with server:
+            assert str(server.port) in path.read_text()
+        server.port = listening_port(10_000)

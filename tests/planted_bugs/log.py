@@ -85,8 +85,8 @@ BUGS = [
         "log/directory.py",
         [
             (
-                "    names = fs.names(directory)\n    has_snapshots = any(",
-                "    return\n    names = fs.names(directory)\n    has_snapshots = any(",
+                "    has_snapshots = _has_states(",
+                "    return\n    has_snapshots = _has_states(",
             )
         ],
         profile="disks",
