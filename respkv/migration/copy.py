@@ -52,6 +52,8 @@ class _File:
         first = file.read(1)
         self._has_snapshot = first not in (b"*", b"#") if first else path.suffix != ".aof"
         self.commands_at = 0  # known once `records` has ended
+        self.may_be_torn = False
+        self.torn_tail = ""  # what `commands` has left out
 
     def records(self, unsupported: Unsupported, progressed: Progress) -> Iterator[KeyRecord]:
         if self._has_snapshot:
@@ -63,7 +65,13 @@ class _File:
             self.commands_at = rdb.end if rdb.has_tail else self.size
 
     def commands(self, progressed: Progress) -> Iterator[Argv]:
-        return read_commands(self._file, self._name, self.commands_at, self.size, progressed)
+        on_torn_tail = self._note_torn_tail if self.may_be_torn else None
+        return read_commands(
+            self._file, self._name, self.commands_at, self.size, progressed, on_torn_tail
+        )
+
+    def _note_torn_tail(self, description: str) -> None:
+        self.torn_tail = description
 
 
 def import_files(
@@ -73,8 +81,11 @@ def import_files(
     is_dry_run: bool,
     report: Callable[[Inventory], None],
     new_bar: NewBar = progress_bar,
+    allows_torn_tail: bool = False,
 ) -> Inventory:
     """Check all files, report what they hold, and then write it.
+
+    `allows_torn_tail` is Redis' `aof-load-truncated`, and applies only to the last file.
 
     Raises:
         ToolError, Refused: the import failed.
@@ -82,6 +93,7 @@ def import_files(
     with ExitStack() as resources:
         try:
             files = [_opened(each, resources) for path in paths for each in files_at(path)]
+            files[-1].may_be_torn = allows_torn_tail
             deployment.check_usable(request)
             inventory = _inspect(files, deployment, request, new_bar)
             if inventory.commands and len(paths) > 1:
@@ -117,6 +129,8 @@ def _inspect(
             translator = _translator(files, deployment, request, inventory.unsupported, doubts)
             for argv in file.commands(bar.update):
                 inventory.commands += bool(translator.translate(argv, file.time_ms))
+    if files[-1].torn_tail:
+        inventory.warnings.append(files[-1].torn_tail)
     names = ", ".join(sorted({shown(name) for file in files for name in file.foreign_indexes}))
     if names or any([file.has_unread_indexes for file in files]):
         inventory.warnings.append(UNREAD_INDEXES.format(names and f" ({names})"))

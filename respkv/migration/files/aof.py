@@ -1,7 +1,7 @@
 """Reads the commands of an append-only file (AOF), and the manifest of an appendonlydir."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO, Final
 
@@ -21,15 +21,24 @@ _REMEDY: Final = (
 
 
 def read_commands(
-    file: IO[bytes], name: str, start: int, end: int, progressed: Progress
+    file: IO[bytes],
+    name: str,
+    start: int,
+    end: int,
+    progressed: Progress,
+    on_torn_tail: Callable[[str], None] | None = None,
 ) -> Iterator[Argv]:
     """Yield the commands between two offsets.
 
+    With `on_torn_tail`, the file may end inside a command or a transaction. That one is then left
+    out, and the function gets a description of it.
+
     Raises:
-        BadFile: the file is corrupt, or ends inside a command or a transaction.
+        BadFile: the file is corrupt, or has a torn tail that is not allowed.
     """
     stream, is_in_transaction = CommandStream(start), False
     complete = file.seek(start)
+    held: list[Argv] = []  # of a transaction whose EXEC may be missing
     for at in range(start, end, CHUNK_BYTES):
         data = file.read(min(CHUNK_BYTES, end - at))
         try:
@@ -41,13 +50,27 @@ def read_commands(
                 is_in_transaction = argv[0].upper() == b"MULTI"
             if not is_in_transaction:
                 complete = offset
+            elif on_torn_tail is not None:
+                held.append(argv)
+                continue
+            if held:
+                yield from held
+                held.clear()
             yield argv
         progressed(len(data))
-    if is_in_transaction or stream.offset < end:
-        raise BadFile(
-            f"{name} is truncated: the {'transaction' if is_in_transaction else 'command'} at "
-            f"offset {complete:,} is incomplete. {_REMEDY}"
-        )
+    if not is_in_transaction and stream.offset == end:
+        return
+    kind, offset = ("transaction", complete) if is_in_transaction else ("command", stream.offset)
+    problem = f"{name} is truncated: the {kind} at offset {offset:,} is incomplete"
+    if on_torn_tail is None:
+        raise BadFile(f"{problem}. {_REMEDY}")
+    file.seek(stream.offset)
+    if stream.offset < end and file.read(1) not in (b"*", b"#"):  # Redis refuses this too
+        raise BadFile(f"{name} is corrupt from offset {stream.offset:,}. {_REMEDY}")
+    dropped = f"its last {end - offset:,} bytes"
+    if is_in_transaction:
+        dropped += f", with MULTI and {len(held) - 1:,} complete commands after it"
+    on_torn_tail(f"{problem}. The import dropped {dropped}")
 
 
 def files_at(path: Path) -> list[Path]:

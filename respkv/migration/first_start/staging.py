@@ -60,8 +60,9 @@ def stage(config: Config, source: Source, directory: str, progress: LoadingProgr
         try:
             with closing(Deployment(target, RETRY_SECONDS)) as deployment:
                 request = Request(str(source.path))
+                may_be_torn = config["aof-load-truncated"]
                 inventory = import_files(
-                    [source.path], deployment, request, False, lambda _: None, bar
+                    [source.path], deployment, request, False, lambda _: None, bar, may_be_torn
                 )
             difference = ""
             if source.later_dump is not None:
