@@ -346,6 +346,14 @@ _OPTIONS: Final = (
         is_inert=True,
     ),
     Option(
+        "save-rdb-file",
+        "auto",
+        parsers.one_of("auto", "yes", "no"),
+        True,
+        "make SAVE, BGSAVE and SHUTDOWN SAVE write an RDB file under dbfilename; auto does so in a "
+        "directory that came from Redis, or has had such a save",
+    ),
+    Option(
         "maxmemory",
         "0",
         parsers.size(),

@@ -1,10 +1,10 @@
 """The child process that reads one checkpoint, for a snapshot file or for an RDB file.
 
 python -m respkv.node.export_child SERVER_PID DIR snapshot SNAPSHOT_NAME TARGET
-python -m respkv.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|functions > FILE
+python -m respkv.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|keys-for-valkey|functions > FILE
 
-The first mode prints the checkpoint's digest, or else what went wrong. The second serves
-`redis-cli --rdb`: its FILE must be readable too, and it reports errors on standard error.
+The first mode prints the checkpoint's digest, or else what went wrong. The second serves saves
+and `redis-cli --rdb`: its FILE must be readable too, and it reports errors on standard error.
 """
 
 import signal
@@ -70,19 +70,25 @@ def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target
 def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: str) -> NoReturn:
     # These imports would nearly double the start of the other mode, which runs far more often.
     import respkv.commands  # noqa: F401 - registers the value types
-    from respkv.keyspace.snapshots.rdb_writer import REDIS, RdbWriter
+    from respkv.keyspace.snapshots.rdb_writer import REDIS, VALKEY, RdbWriter
     from respkv.replica.snapshots.saved_states import loading_state
 
     try:
         backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
         keyspace = complete(loading_state(backing, state, 1))
         with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
-            writer = RdbWriter(file, REDIS)
-            writer.add_libraries(keyspace)
-            if content == "keys":
-                for _ in writer.adding_keys(keyspace, keyspace.now_ms, keyspace.clock_offset_ms):
-                    if not system.has_parent(server_pid):
-                        os._exit(1)
+            for dialect in (VALKEY, REDIS) if content == "keys-for-valkey" else (REDIS,):
+                file.seek(0)
+                file.truncate()
+                writer = RdbWriter(file, dialect)
+                writer.add_libraries(keyspace)
+                if content != "functions":
+                    now_ms, offset_ms = keyspace.now_ms, keyspace.clock_offset_ms
+                    for _ in writer.adding_keys(keyspace, now_ms, offset_ms):
+                        if not system.has_parent(server_pid):
+                            os._exit(1)
+                if not writer.reduced_streams:  # or only Redis' format holds all of the data
+                    break
             writer.finish()
         for db, key in writer.ambiguous_keys:
             print(
@@ -92,7 +98,7 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
                 flush=True,
             )
     except (LogDamaged, OSError) as error:
-        sys.exit(f"the RDB file for a client failed: {error}")
+        sys.exit(f"the RDB file could not be written: {error}")
     os._exit(0)  # An orderly exit would free each key.
 
 

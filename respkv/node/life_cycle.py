@@ -29,6 +29,7 @@ from respkv.node.info.stats import take_sample
 from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
+from respkv.node.process_service import SavedFile
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.loop import Loop
 from respkv.node.runtime.no_peers import NoPeers
@@ -146,6 +147,10 @@ class LifeCycle:
 
     @property
     def export_in_child(self) -> ChildExport | None:
+        return None
+
+    @property
+    def saved_file(self) -> SavedFile | None:
         return None
 
     def listen(self) -> None:

@@ -34,6 +34,8 @@ from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import rearm, watch
 from respkv.node.life_cycle import TICKS_PER_SECOND, Environment, LifeCycle
+from respkv.node.process_service import SavedFile
+from respkv.node.rdb_file.saver import RdbSaver
 from respkv.node.replicated.sentinel.port import SentinelPort
 from respkv.node.runtime.asyncio_runtime import AsyncioRuntime
 from respkv.node.runtime.export_process import ExportProcesses
@@ -94,6 +96,7 @@ class Process(LifeCycle):
             storage.budget, time.monotonic, time.thread_time, self._memory_for_cache
         )
         self._sentinel = SentinelPort(node)
+        self._rdb_saver = RdbSaver(node)
 
     def _memory_for_cache(self, cache_bytes: int) -> int:
         limit = self.node.memory_limit
@@ -106,6 +109,11 @@ class Process(LifeCycle):
     def export_in_child(self) -> ChildExport | None:
         """How to export a checkpoint in a child process."""
         return lambda state, target, then: self._exports.export(state, target, then)
+
+    @property
+    def saved_file(self) -> SavedFile | None:
+        """The RDB file, where `save-rdb-file` asks for one."""
+        return self._rdb_saver if self._rdb_saver.is_enabled else None
 
     def on_config_changed(self) -> None:
         """Also apply the log level, the limit of open files and the HTTP options."""
@@ -161,6 +169,7 @@ class Process(LifeCycle):
         gc.freeze()
         self.open_directory()  # locks it first, so that a second server opens no port
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
+        self._rdb_saver.load()
         watch(self._loop)
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -182,6 +191,7 @@ class Process(LifeCycle):
             loading.cancel()  # otherwise it would continue on a closed WAL
             await asyncio.wait([loading])
             await self._wait_through(self.ending_service())
+            await self._rdb_saver.close()
             if self.cluster is not None:
                 await self.cluster.close()
             await self._wait_through(self.closing_files())
@@ -208,6 +218,7 @@ class Process(LifeCycle):
         if self._prepare is not None and self.node.progress is not None:
             await run_preparation(self._prepare, self.node.progress)
             self.node.progress = LoadingProgress(self._directory)
+            self._rdb_saver.load()
         await self._run_steps(self.opening_log())
         cluster = self.cluster
         if cluster is not None:
@@ -278,6 +289,7 @@ class Process(LifeCycle):
         self._supervisor.ready()
         if self.node.progress is not None:
             self.node.progress.done()
+        self._rdb_saver.announce()
         gc.collect()
         gc.freeze()
         if not is_compiled and os.environ.get("RESPKV_COMPILED") != "no":

@@ -1,9 +1,39 @@
 """The interface through which a node reaches the process that runs it: `node.process`."""
 
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from typing import Protocol
 
 from respkv.replica.snapshots.hooks import ChildExport
+
+
+@dataclass
+class SaveStatus:
+    """What LASTSAVE and INFO say about saves. Times are Unix seconds."""
+
+    running: bool = False
+    began: float = 0.0
+    last_time: float = 0.0
+    last_ok: bool = True
+    last_seconds: int = -1
+    done: int = 0
+    saved_index: int = 0  # the sum of the log indexes that the last one covers
+
+
+class SavedFile(Protocol):
+    """A file that requested saves write after their checkpoint, and that their status describes."""
+
+    status: SaveStatus
+
+    def start(self, then: Callable[[bool], None] | None = None, is_last: bool = False) -> None:
+        """Save every write acknowledged so far, after any running save.
+
+        `then` receives whether the file is in place. With `is_last`, the node takes no more writes
+        unless the save fails.
+
+        Raises:
+            CommandError: this node cannot write the file.
+        """
 
 
 class ProcessService(Protocol):
@@ -12,6 +42,10 @@ class ProcessService(Protocol):
     @property
     def export_in_child(self) -> ChildExport | None:
         """How to export a checkpoint in a child process; None if there are no child processes."""
+
+    @property
+    def saved_file(self) -> SavedFile | None:
+        """None if a requested save is only a checkpoint."""
 
     def listen(self) -> None:
         """Open the configured listeners for clients and peers.

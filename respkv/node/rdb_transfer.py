@@ -1,4 +1,4 @@
-"""Answers the SYNC of `redis-cli --rdb`: takes a checkpoint, converts it, and sends the file."""
+"""Takes a checkpoint and converts it to an RDB file; sends that for the SYNC of `redis-cli --rdb`."""
 
 import asyncio
 import logging
@@ -9,6 +9,7 @@ from typing import IO, Final
 
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
+from respkv.node.node import Node
 from respkv.node.runtime.export_process import result_of, start_export_child
 
 logger = logging.getLogger("respkv")
@@ -23,12 +24,8 @@ async def send_rdb(session: Connection) -> None:
     """Send a file with every write acknowledged so far to a suspended client, and close it."""
     node = session.node
     try:
-        if not await _succeeds(node.confirm_users):
-            raise CommandError(b"TRYAGAIN this node cannot reach a leader")
-        if not await _succeeds(node.checkpoints.start):
-            raise CommandError(b"ERR the snapshot could not be written; see the log")
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
-            await _convert(session, file)
+            await write_current_rdb(node, file, session.rdb_content)
             await _send(session, file)
             await asyncio.to_thread(file.close)  # this frees its space
     except OSError as error:
@@ -42,23 +39,39 @@ async def send_rdb(session: Connection) -> None:
         session.close_now()
 
 
+async def write_current_rdb(node: Node, file: IO[bytes], content: str) -> int:
+    """Fill an empty file with a committed state that has every write acknowledged so far.
+
+    Returns the state's log index. `content` is an argument of `export_child`.
+
+    Raises:
+        CommandError, OSError: the file is incomplete.
+    """
+    if not await _succeeds(node.confirm_users):
+        raise CommandError(b"TRYAGAIN this node cannot reach a leader")
+    index_min = min([replica.applied_index for replica in node.replicas()], default=0)
+    if not await _succeeds(node.checkpoints.start):
+        raise CommandError(b"ERR the snapshot could not be written; see the log")
+    return await _convert(node, file, content, index_min)
+
+
 async def _succeeds(start: Callable[[Callable[[bool], None]], None]) -> bool:
     results: asyncio.Queue[bool] = asyncio.Queue()
     start(results.put_nowait)
     return await results.get()
 
 
-async def _convert(session: Connection, file: IO[bytes]) -> None:
-    if session.node.in_cluster_mode:  # it was sharded meanwhile, so partition 0 may lack keys
+async def _convert(node: Node, file: IO[bytes], content: str, index_min: int) -> int:
+    if node.in_cluster_mode:  # it was sharded meanwhile, so partition 0 may lack keys
         raise CommandError(USE_EXPORT)
-    saved = session.node.backups.saved_states(0)
-    if saved is None:
+    saved = node.backups.saved_states(0)
+    if saved is None or saved.base.index < index_min:  # it was closed during the checkpoint
         raise CommandError(b"TRYAGAIN this node has no replica")
     state, files = saved.base, saved.file_set.files_of(saved.base.checkpoint)
     saved.pinned.append(state.index)
     saved.file_set.hold(files)  # a running checkpoint may replace the manifest
     try:
-        arguments = str(session.node.config["dir"]), "rdb", state.checkpoint, session.rdb_content
+        arguments = str(node.config["dir"]), "rdb", state.checkpoint, content
         status, _ = await result_of(start_export_child(*arguments, stdout=file))
     finally:
         saved.file_set.release(files)
@@ -67,6 +80,7 @@ async def _convert(session: Connection, file: IO[bytes]) -> None:
         raise CommandError(
             b"ERR the RDB file could not be written: see the log, or use respkv export"
         )
+    return state.index
 
 
 async def _send(session: Connection, file: IO[bytes]) -> None:

@@ -262,7 +262,7 @@ TEXTS: Final = {
         history=(("7.0.0", "Several sections can be requested in one call."),),
     ),
     "LASTSAVE": Text(
-        "Return the Unix time of this node's last completed snapshot, or of its startup",
+        "Return the Unix time of this node's last completed save",
         since="1.0.0",
     ),
     "LATENCY": Text(
@@ -415,7 +415,7 @@ TEXTS: Final = {
         complexity=_SNAPSHOT,
     ),
     "SHUTDOWN": Text(
-        "Finish the requests in flight, sync the log and exit; SAVE and NOSAVE make no difference",
+        "Finish the requests in flight, sync the log and exit; SAVE first writes the RDB file, if enabled",
         since="1.0.0",
         complexity="Grows with the work in flight",
         syntax="[NOSAVE | SAVE] [NOW@7.0.0] [FORCE@7.0.0] [ABORT@7.0.0]",

@@ -12,15 +12,16 @@ from respkv.log.apply_marks import NAME as APPLY_MARKS
 from respkv.log.directory import has_had_log
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError
-from respkv.migration.first_start.record import (
+from respkv.migration.first_start.second_history import refuse_second_history
+from respkv.migration.first_start.source import Source, choose_source
+from respkv.node.host.loading_progress import LoadingProgress
+from respkv.node.rdb_file.record import (
     RECORD,
     changed_files,
     fingerprints,
-    refuse_second_history,
+    redis_files,
     write_record,
 )
-from respkv.migration.first_start.source import Source, choose_source, redis_files
-from respkv.node.host.loading_progress import LoadingProgress
 from respkv.system import system
 
 logger = logging.getLogger("respkv")
@@ -48,7 +49,8 @@ def preparation(config: Config) -> Callable[[LoadingProgress], None] | None:
     elif ignored := redis_files(config):
         logger.warning(
             "%s is not loaded, because respkv has its own data there. To start on Redis' data "
-            "instead, move Redis' files to an empty directory, and pass that as --dir",
+            "instead, move Redis' files to an empty directory, and pass that as --dir. Saves "
+            "update an RDB file here only with save-rdb-file yes",
             ignored[0],
         )
     return None

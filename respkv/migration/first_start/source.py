@@ -7,6 +7,7 @@ from typing import Final
 
 from respkv.config import Config
 from respkv.migration.errors import MigrationError
+from respkv.node.rdb_file.record import redis_files
 
 _MANIFEST: Final = ".manifest"
 # The auxiliary field of an RDB file that has the second in which the save began
@@ -20,15 +21,6 @@ class Source:
 
     path: Path
     later_dump: Path | None = None
-
-
-def redis_files(config: Config) -> list[Path]:
-    """Return the files in the data directory that have the names of Redis' data."""
-    directory = Path(config["dir"])
-    parts = directory / config["appenddirname"]
-    paths = [directory / config["dbfilename"], directory / config["appendfilename"]]
-    paths += sorted(parts.iterdir()) if parts.is_dir() else []
-    return [path for path in paths if path.is_file() and not path.name.startswith("temp-")]
 
 
 def choose_source(config: Config) -> Source | None:

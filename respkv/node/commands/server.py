@@ -40,7 +40,7 @@ from respkv.node.config_set import (
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.config_file import rewrite_config
-from respkv.node.info import info_text, master_of, master_offset, replicas_of
+from respkv.node.info import info_text, master_of, master_offset, replicas_of, save_status
 from respkv.node.info.modules import MODULES
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
@@ -256,37 +256,44 @@ declare_help("COMMAND", flags=CONNECTION, group="server", categories=_CATEGORIES
     arity=1, flags=_ALWAYS | FAST, group="server", categories=("admin", "dangerous"), tips=VARIES
 )
 def lastsave(session: Connection, argv: Argv) -> Reply:
-    """Return the Unix time of the last completed checkpoint, or else of startup."""
-    return int(session.node.checkpoints.last_time)
+    """Return the Unix time of the last completed save."""
+    return int(save_status(session.node).last_time)
 
 
 @command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
 def save(session: Connection, argv: Argv) -> Reply:
-    """Take a checkpoint like BGSAVE, and block only this client until it ends."""
-    if session.node.checkpoints.is_requested:  # an automatic checkpoint is awaited instead
+    """Save like BGSAVE, and block only this client until that ends."""
+    checkpoints, file = session.node.checkpoints, session.node.process.saved_file
+    # An automatic checkpoint is awaited instead.
+    if checkpoints.is_requested or (file is not None and file.status.running):
         raise CommandError(b"ERR Background save already in progress")
-    session.wait()
 
     def ended(ok: bool) -> None:
         failed = CommandError(b"ERR the snapshot could not be written; see the log")
         session.node.router.answer(session, OK if ok else failed)
         session.resume()
 
-    session.node.checkpoints.start(ended)
+    if file is None:
+        session.wait()  # first, because a checkpoint may end at once
+        checkpoints.start(ended)
+    else:
+        file.start(ended)
+        session.wait()
     return LATER
 
 
 @command(arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING, group="server")
 def bgsave(session: Connection, argv: Argv) -> Reply:
-    """Start a checkpoint in the background; SCHEDULE queues it behind a log compaction."""
+    """Start a save in the background; SCHEDULE queues it behind a log compaction."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
-    snapshots = session.node.checkpoints
+    snapshots, file = session.node.checkpoints, session.node.process.saved_file
     is_busy = snapshots.cause != DUE  # an automatic checkpoint only delays this one
-    if is_busy and (len(argv) == 1 or snapshots.cause == SAVE):
+    is_saving = snapshots.cause == SAVE if file is None else file.status.running
+    if is_saving or (is_busy and len(argv) == 1):
         raise CommandError(b"ERR Background save already in progress")
     outcome = "scheduled" if is_busy else "started"
-    snapshots.start()
+    (snapshots if file is None else file).start()
     return f"Background saving {outcome}"
 
 
@@ -301,8 +308,26 @@ def shutdown(session: Connection, argv: Argv) -> Reply:
         raise BadSyntax()
     if aborts:
         raise CommandError(b"ERR No shutdown in progress.")
+    node, is_forced = session.node, b"FORCE" in options
+
+    def saved(ok: bool) -> None:
+        if ok or is_forced:
+            node.call_soon(node.process.stop)
+        else:
+            node.router.answer(session, CommandError(b"ERR Errors trying to SHUTDOWN. Check logs."))
+            session.resume()
+
+    file = node.process.saved_file
+    if file is None or b"SAVE" not in options:
+        saved(True)
+    else:
+        try:
+            file.start(saved, is_last=True)
+        except CommandError:
+            if not is_forced:
+                raise
+            saved(False)
     session.wait()
-    session.node.call_soon(session.node.process.stop)
     return LATER
 
 

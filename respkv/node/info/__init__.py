@@ -19,6 +19,7 @@ from respkv.node.info.modules import modules_fields, search_fields
 from respkv.node.info.stats import stats_fields
 from respkv.node.info.storage import storage_fields
 from respkv.node.node import Node
+from respkv.node.process_service import SaveStatus
 from respkv.node.stats.activity import activity_fields
 from respkv.system import system
 
@@ -82,6 +83,22 @@ def _listeners(node: Node) -> Fields:
     return {f"listener{number}": text for number, text in enumerate(shown)}
 
 
+def save_status(node: Node) -> SaveStatus:
+    """Describe the saved file if there is one, and otherwise the checkpoints."""
+    if (file := node.process.saved_file) is not None:
+        return file.status
+    passes = node.checkpoints
+    return SaveStatus(
+        passes.running,
+        passes.began,
+        passes.last_time,
+        passes.last_ok,
+        passes.last_seconds,
+        passes.done,
+        sum([manager.saved.durable_index for manager in node.snapshot_managers()]),
+    )
+
+
 def _persistence(node: Node) -> Fields:
     progress = node.progress
     loading: Fields = {}
@@ -94,19 +111,18 @@ def _persistence(node: Node) -> Fields:
             "loading_loaded_perc": f"{progress.percent():.2f}",
             "loading_eta_seconds": progress.eta_seconds(),
         }
-    snapshots = node.checkpoints
+    snapshots, saves = node.checkpoints, save_status(node)
     running_seconds = int(time.time() - snapshots.began) if snapshots.running else -1
     return {
         "loading": int(node.loading),
         "async_loading": 0,
-        "rdb_changes_since_last_save": _applied(node)
-        - sum([manager.saved.durable_index for manager in node.snapshot_managers()]),
-        "rdb_bgsave_in_progress": int(snapshots.running),
-        "rdb_last_save_time": int(snapshots.last_time),
-        "rdb_last_bgsave_status": "ok" if snapshots.last_ok else "err",
-        "rdb_last_bgsave_time_sec": snapshots.last_seconds,
-        "rdb_current_bgsave_time_sec": running_seconds,
-        "rdb_saves": snapshots.done,
+        "rdb_changes_since_last_save": _applied(node) - saves.saved_index,
+        "rdb_bgsave_in_progress": int(saves.running),
+        "rdb_last_save_time": int(saves.last_time),
+        "rdb_last_bgsave_status": "ok" if saves.last_ok and snapshots.last_ok else "err",
+        "rdb_last_bgsave_time_sec": saves.last_seconds,
+        "rdb_current_bgsave_time_sec": int(time.time() - saves.began) if saves.running else -1,
+        "rdb_saves": saves.done,
         "rdb_last_load_keys_expired": 0,  # expiry is logged, and never a part of loading
         "rdb_last_load_keys_loaded": node.loaded_keys,
         "aof_enabled": 1,

@@ -1,0 +1,49 @@
+"""Refuses a start if Redis has written to its files since respkv imported or saved them."""
+
+import os
+import shlex
+
+from respkv.config import Config
+from respkv.migration.errors import MigrationError
+from respkv.node.rdb_file.record import (
+    SAVED,
+    changed_files,
+    fingerprints,
+    read_record,
+    settled,
+    write_record,
+)
+
+
+def refuse_second_history(config: Config) -> None:
+    """Check that Redis' files are as they were imported or saved, or gone.
+
+    Raises:
+        MigrationError: they have changed, or the record is damaged.
+    """
+    directory = os.path.abspath(config["dir"])
+    try:
+        stored = read_record(directory)
+    except ValueError as error:
+        raise MigrationError(
+            f"{error}, so it is unknown whether Redis has written to its files since they were "
+            "imported. If it has not, delete that file, and set save-rdb-file yes if saves should "
+            "still write an RDB file"
+        ) from None
+    now = fingerprints(config, stored)
+    before = settled(stored, now)
+    if changed := changed_files(before, now):
+        other = os.path.join(directory, "redis")
+        while os.path.lexists(other):
+            other += "-new"
+        names = sorted({os.path.join(directory, name.partition("/")[0]) for name in now})
+        move = f"mkdir {shlex.quote(other)} && {shlex.join(['mv', *names, other])}"
+        verb = "saved" if changed[0] + SAVED in before else "imported"
+        raise MigrationError(
+            f"{os.path.join(directory, changed[0])} has changed since respkv {verb} it, so Redis "
+            "and respkv may each have writes that the other lacks. Move Redis' files with: "
+            f"{move} ; then start as before to keep respkv's data, or start with --dir "
+            f"{shlex.quote(other)} to import Redis' data instead"
+        )
+    if before | now != stored:  # a copy of the directory has new times
+        write_record(directory, before | now)

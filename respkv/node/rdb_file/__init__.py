@@ -1,0 +1,1 @@
+"""The RDB file under `dbfilename`, which requested saves keep current for backup scripts."""
