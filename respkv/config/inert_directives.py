@@ -32,7 +32,6 @@ _SHARED: Final = """
 """
 
 _MUTABLE: Final = """
-    dbfilename dump-file = dump.rdb
     active-defrag-cycle-max number 1 99 = 25
     active-defrag-cycle-min number 1 99 = 1
     active-defrag-ignore-bytes size 1 max = 104857600
@@ -42,7 +41,6 @@ _MUTABLE: Final = """
     activedefrag yes-no = no
     activerehashing yes-no = yes
     aof-disable-auto-gc yes-no = no
-    aof-load-truncated yes-no = yes
     aof-rewrite-incremental-fsync yes-no = yes
     aof-timestamp-enabled yes-no = no
     aof-use-rdb-preamble yes-no = yes
@@ -126,7 +124,6 @@ _IMMUTABLE: Final = """
 _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "text": parsers.plain,
     "bytes": str,
-    "dump-file": parsers.base_name("dbfilename", "filename", may_be_empty=True),
     "log-directory": parsers.base_name("appenddirname", "dirname"),
     "log-file": parsers.base_name("appendfilename", "filename"),
     "yes-no": parsers.yes_no,

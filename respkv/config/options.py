@@ -346,6 +346,20 @@ _OPTIONS: Final = (
         is_inert=True,
     ),
     Option(
+        "aof-load-truncated",
+        "yes",
+        parsers.yes_no,
+        True,
+        "let a first start import an AOF of Redis that ends inside a command or a transaction",
+    ),
+    Option(
+        "dbfilename",
+        "dump.rdb",
+        parsers.base_name("dbfilename", "filename", may_be_empty=True),
+        True,
+        "name of the RDB file that a first start imports, and that save-rdb-file writes",
+    ),
+    Option(
         "save-rdb-file",
         "auto",
         parsers.one_of("auto", "yes", "no"),

@@ -1,0 +1,1 @@
+"""Servers that start on the files of Redis or Valkey."""
