@@ -73,7 +73,12 @@ BUGS = [
     PlantedBug(
         "restart forgets the commit index",
         "consensus/raft.py",
-        [("max(self.commit_index, self._protected_index)", "self.commit_index")],
+        [
+            (
+                "committed = max(self.commit_index, self._protected_index)",
+                "committed = self.commit_index",
+            )
+        ],
         test="tests/cluster/membership/test_rollback.py::"
         "test_the_only_node_with_acknowledged_writes_stops_and_keeps_them",
     ),

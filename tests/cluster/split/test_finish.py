@@ -140,6 +140,11 @@ def test_an_unsaved_child_stays_halted_before_a_poison_entry():
         marks = node.machine.partitions[1].poison.marks
         marks[CRASHES], marks[POISON_INDEX] = 2, 100
         node.kill()
-        cluster.start(node)  # the parent replays the split
-        cluster.advance(2)
+        node.launch()
+        while not (
+            node.machine.booted and node.machine.partitions[0].keyspace.split.partitions == 2
+        ):
+            cluster.advance(0.001)  # the parent replays the split
+        cluster.advance(0.05)
+        assert not node.machine.partitions[1].state.is_lost
         assert node.machine.partitions[1].poison.halted_before == 100

@@ -8,7 +8,7 @@ from respkv.consensus.messages import TIMEOUT_NOW, Message
 from respkv.replica.maxmemory import NO_EVICTION
 from respkv.replica.replica import Replica
 from respkv.simulation.world import MILLISECOND, SECOND
-from tests.simulation.model.bit_flips import keep_flipping
+from tests.simulation.model.damage import keep_flipping
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.wrong_clocks import skew_one_clock
 

@@ -24,11 +24,11 @@ from respkv.simulation.machines import addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
 from respkv.storage.damage import RecordDamaged, Unreadable
+from tests.simulation.model.damage import check_zeroed_block
 from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import check_durable
-from tests.simulation.model.zeroed_blocks import check_zeroed_block
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
