@@ -80,6 +80,11 @@ def _breakage(report: dict[str, Any]) -> list[str]:
         found.append(
             "readers of __feed__ will get an error: see docs/change-feed.md for the new streams"
         )
+    if report.get("saves_rdb_file"):  # likewise
+        found.append(
+            "saves will fail, and the RDB file will be stale: back up with respkv backup, and set "
+            "save-rdb-file no"
+        )
     if count := report["nodes_not_counted"]:
         found.append(f"the commands of {plural(count, 'node')} that did not answer are not counted")
     return found

@@ -55,6 +55,7 @@ STALLED_MS: Final = 50  # a tick this late first reads the pending peer messages
 LOADING_POLL_SECONDS: Final = 0.005
 STOPPING_POLL_SECONDS: Final = 0.001
 SLOW_TURN_SECONDS: Final = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
+SLOWEST_TURN_SECONDS: Final = 0.08  # just below that limit
 FREE_ITEMS_PER_TURN: Final = 1_500  # lazy free of flushed databases: about 2 ms
 LEADERS_MS: Final = 1_500  # how long a starting node waits to learn all leaders
 LAST_WRITES_MS: Final = 5_000  # how long a stopping node waits for its log
@@ -367,8 +368,7 @@ class LifeCycle:
             self._synced_ms = runtime.monotonic_ms()
             runtime.log_writer.sync_in_background()
         self._disk_space.tick()
-        is_long = runtime.wal.bytes_held() > log_limit(config, runtime.wal) // 2
-        runtime.turn_seconds = SLOW_TURN_SECONDS if is_long and not node.loading else 0.0
+        runtime.turn_seconds = self._turn_delay()
         node.checkpoints.tick(is_replaying=node.loading and self.cluster is None)
         if ticks % TICKS_PER_SECOND == 0:
             node.memory_limit.read_group_limit()
@@ -380,6 +380,15 @@ class LifeCycle:
 
     def _fit_memory(self) -> None:
         self.node.memory_limit.fit(self.node.replicas, self.node.memory)
+
+    def _turn_delay(self) -> float:
+        """Slow writers down more as the log nears its limit, so that a checkpoint can catch up."""
+        node, wal = self.node, self._runtime.wal
+        excess = 2 * wal.bytes_held() / log_limit(self._config, wal) - 1
+        if excess <= 0 or node.loading:
+            return 0.0
+        is_helpful = node.checkpoints.running and not node.write_refusal
+        return max(SLOW_TURN_SECONDS, SLOWEST_TURN_SECONDS * min(excess, 1.0) * is_helpful)
 
     def _tick_backups(self) -> None:
         """Trim the log that is kept for backups, and write their state on a thread."""

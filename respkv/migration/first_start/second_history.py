@@ -43,7 +43,8 @@ def refuse_second_history(config: Config) -> None:
             f"{os.path.join(directory, changed[0])} has changed since respkv {verb} it, so Redis "
             "and respkv may each have writes that the other lacks. Move Redis' files with: "
             f"{move} ; then start as before to keep respkv's data, or start with --dir "
-            f"{shlex.quote(other)} to import Redis' data instead"
+            f"{shlex.quote(other)} to import Redis' data instead. In that case change dir for good, "
+            "also in your backup script: the old directory keeps respkv's history"
         )
     if before | now != stored:  # a copy of the directory has new times
         write_record(directory, before | now)

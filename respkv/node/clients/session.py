@@ -54,6 +54,7 @@ class Session(Client):
         self.library_version = b""
         self.created = now
         self.last_input = now
+        self.last_waited = now  # for a reply; only kept while `timeout` is set
         self.last_command = ""
         self.is_unix = False
         self.is_tls = False

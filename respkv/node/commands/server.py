@@ -288,7 +288,8 @@ def bgsave(session: Connection, argv: Argv) -> Reply:
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
     snapshots, file = session.node.checkpoints, session.node.process.saved_file
-    is_busy = snapshots.cause != DUE  # an automatic checkpoint only delays this one
+    # An automatic checkpoint only delays a save, and so does a compaction that of a file.
+    is_busy = snapshots.cause != DUE and file is None
     is_saving = snapshots.cause == SAVE if file is None else file.status.running
     if is_saving or (is_busy and len(argv) == 1):
         raise CommandError(b"ERR Background save already in progress")

@@ -144,7 +144,7 @@ class Replacement:
         except (OSError, NotImplementedError):
             os.rename(path, kept)
         system.sync_directory(self._directory)
-        logger.info("the %s that Redis left is kept as %s", self.name, kept)
+        logger.info("the %s that respkv did not write is kept as %s", self.name, kept)
 
 
 def _head(path: Path) -> bytes:

@@ -18,6 +18,7 @@ from respkv.node.rdb_transfer import write_current_rdb
 logger = logging.getLogger("respkv")
 _T = TypeVar("_T")
 
+SAVE_FAILED: Final = "save_failed"
 LAST_WRITES_SECONDS: Final = 5  # how long SHUTDOWN SAVE waits for the writes in flight
 PAUSE_MS: Final = 7 * 24 * 3600 * 1000  # longer than any save
 POLL_SECONDS: Final = 0.002
@@ -75,7 +76,8 @@ class RdbSaver:
         else:
             logger.warning(
                 "only SAVE, BGSAVE and SHUTDOWN SAVE write %s: a copy without such a requested save "
-                "is stale, and so is any AOF that Redis left. Later starts load neither",
+                "is stale, and so is any AOF that Redis left. Later starts load neither: to restore "
+                "a copy, start on an empty directory with only that file",
                 self._path,
             )
 
@@ -138,8 +140,12 @@ class RdbSaver:
             saved_at = await _on_thread(replacement.commit)
         except (OSError, ValueError, NotReplaceable, CommandError) as error:
             logger.error("the save failed, so %s is stale: %s", path, _reason(error))
+            self._node.alarms.report(
+                SAVE_FAILED, f"{path} is stale: {_reason(error)}. Fix that, and send BGSAVE"
+            )
             await _on_thread(replacement.discard)
             return False
+        self._node.alarms.clear(SAVE_FAILED)
         self._has_record = True
         self.status.last_time, self.status.saved_index = saved_at, index
         self.status.done += 1

@@ -63,6 +63,23 @@ def status(server):
     return fields["rdb_last_bgsave_status"], fields["rdb_last_save_time"]
 
 
+def test_a_save_is_not_refused_during_a_compaction(server, dump):
+    with connect(server) as client:
+        assert all(client.pipeline(transaction=False).bgrewriteaof().bgsave(False).execute())
+    assert status(server)[0] == "ok"
+    assert strings_in(dump) == {"before": "1", "after": "2"}
+
+
+def test_a_failed_save_raises_an_alarm_until_one_succeeds(server, dump):
+    dump.write_bytes(b"no RDB file")
+    with connect(server) as client:
+        assert server.ask(b"SAVE").startswith(b"-ERR")
+        assert "move it away" in str(client.info("respkv")["alarm_save_failed"])
+        dump.unlink()
+        assert client.save()
+        assert client.info("respkv")["alarms"] == 0
+
+
 @pytest.mark.parametrize("command", [b"SAVE", b"BGSAVE", b"BGSAVE SCHEDULE"])
 def test_a_requested_save_replaces_the_file_and_keeps_the_original(server, dump, command):
     dump.chmod(0o640)
