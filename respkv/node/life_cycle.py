@@ -200,7 +200,7 @@ class LifeCycle:
         """Lock the directory, and read the small files that clients and peers may need at once."""
         fs, directory = self._fs, self._directory
         next(self._opening)
-        if runs_with_peers(self._config, fs, directory):
+        if runs_with_peers(self._config, fs, directory) and self.node.cluster is None:
             self._begin_cluster()
         warn_at_start(fs, directory)
         self._apply_marks = ApplyMarks(fs, directory)

@@ -63,7 +63,8 @@ class Reclaimer:
         for records in [self._replica.store.records, *(halves.records() if halves else ())]:
             if records.is_stalled and records.flush():
                 self._replica.log_writer.touch(self._replica)  # it may have stopped applying
-        self._replica.store.records.burst_start = self._replica.store.records.appended_bytes
+        if self._replica.serving or self._replica.follows:  # a replay outruns the compaction
+            self._replica.store.records.burst_start = self._replica.store.records.appended_bytes
         self.compaction.wake()
         self._ticks += 1
         if self._ticks % CHECK_TICKS == 0 and not self._replica.state.is_lost:

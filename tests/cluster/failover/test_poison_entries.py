@@ -58,7 +58,7 @@ def test_the_advised_command_skips_an_acknowledged_entry(tmp_path: Path) -> None
     def advice() -> re.Match[str] | None:
         if not server.is_running:
             server.launch()
-        return re.search(r"run: respkv (skip-entry \d+)", server.ask(b"GET other").decode())
+        return re.search(r"its host: respkv (skip-entry \d+)", server.ask(b"GET other").decode())
 
     with ServerProcess(tmp_path / "data", program=PROGRAM) as server:
         assert server.ask(f"APPEND key fatal:{tmp_path}/small".encode()).startswith(b":")
