@@ -2,8 +2,6 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-UNSYNCED = "tests/cluster/failover/test_unsynced_writes.py"
-
 BUGS = [
     PlantedBug(
         "follower commits a vouched entry before its own sync",
@@ -43,7 +41,7 @@ BUGS = [
         "everysec: the metadata group is not synced",
         "node/multiraft/partitions.py",
         [("is_always_synced = partition == METADATA", "is_always_synced = False")],
-        test=f"{UNSYNCED}::test_the_membership_can_change_after_a_power_loss_during_a_move",
+        profile="clocks",
     ),
     PlantedBug(
         "everysec: Raft's own entries are not synced",
@@ -54,7 +52,7 @@ BUGS = [
         "everysec: a split is not synced",
         "replica/log_writer.py",
         [("at.payload.startswith(_SPLIT_NAME, 4)", "False")],
-        test=f"{UNSYNCED}::test_a_split_survives_a_power_loss",
+        test="tests/cluster/failover/test_unsynced_writes.py::test_a_split_survives_a_power_loss",
     ),
     PlantedBug(
         "presumed leader treated as confirmed",

@@ -141,11 +141,12 @@ BUGS = [
         POISON,
         [
             (
-                "self._stuck_on > self.marks[PASSED]",
-                "(self._stuck_on > self.marks[PASSED] or self.needs_bound)",
+                "        cells = self.marks = marks.cells\n",
+                "        cells = self.marks = marks.cells\n        cells[PASSED] %= UNBOUNDED\n",
             )
         ],
-        share="fatal",
+        test="tests/node/recovery/test_poison_entries.py::"
+        "test_an_acknowledged_entry_waits_for_more_memory",
     ),
     PlantedBug(
         "recovery: the own log bounds what was answered",

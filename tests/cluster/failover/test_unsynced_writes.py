@@ -57,9 +57,13 @@ def test_a_split_survives_a_power_loss():
         request_split(cluster, 2)
         while all([len(node.machine.partitions) == 1 for node in cluster.nodes]):
             cluster.advance(0.001)
-        reboot(*cluster.nodes)
-        wait_until(lambda: all([node.machine.booted for node in cluster.nodes]))
+        first, *others = sorted(cluster.nodes, key=lambda node: -len(node.machine.partitions))
+        cluster.cut(first)
+        reboot(*others)
+        cluster.advance(5)
+        cluster.heal()
         wait_for_split(cluster, 2)
+        assert "have lost acknowledged writes" not in first.log_text()
         assert [partitions_at(node) for node in cluster.nodes] == [2] * 3
         assert cluster.at_leader(b"GET", b"key") == b"value"
 

@@ -13,8 +13,9 @@ MEMORY_SCALE = 1024  # so that the index of a few keys fills a limit of about 10
 
 
 def appendfsync_of(seed: int) -> str:
-    """Return a seed's policy. 7 divides no other cycle."""
-    return "always" if seed % 7 < 5 else ("everysec", "no")[seed // 7 % 3 == 2]
+    """Return a seed's policy. Of the weaker ones, only those of the cycle of 17 may split."""
+    is_weak = seed % 7 >= 5 or seed % 17 == 4
+    return ("everysec", "no")[seed // 7 % 3 == 2] if is_weak else "always"
 
 
 class Options:
