@@ -127,7 +127,10 @@ def read_after_reboot(cluster: GrayCluster) -> None:
         node.boot()
         # Without a leader, the read would go through the log anyway.
         cluster.step_until(
-            lambda: any(each.follows and each.partition == 0 for each in node.replicas()),
+            lambda: (
+                not node.node.loading
+                and any(each.follows and each.partition == 0 for each in node.replicas())
+            ),
             "the node finds no leader",
         )
         ttl_ms = cluster.connect(node).call(f"PTTL {key}")
