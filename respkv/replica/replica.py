@@ -757,7 +757,7 @@ class Replica(ProposalPath):
             self.proposals.has_unproposed = True
         self.proposals.recheck_older_term(self.leading_term)
         if self._forwarder is not None:
-            self._forwarder.window.begin_term()
+            self._forwarder.window.begin_term(term)
         self.log_writer.touch(self)
 
     def _refuse_batch(self, batch: Batch) -> None:

@@ -159,7 +159,8 @@ class ForwardingState:
     def __init__(self, node: int, start: int) -> None:
         self.node = node
         self.start = start
-        self.sent = 0  # batches sent in this term
+        self._term = 0
+        self.sent = 0  # batches sent in that term
         self.unanswered = 0  # of those, the ones still in flight
         # Abandoned batch numbers that the leader may still be waiting for
         self.given_up: list[int] = []
@@ -174,8 +175,11 @@ class ForwardingState:
         """Whether the window is full, so that the next batch must wait for an answer."""
         return self.unanswered >= UNANSWERED_MAX
 
-    def begin_term(self) -> None:
-        """Restart the numbering at 1 for a new term."""
+    def begin_term(self, term: int) -> None:
+        """Restart the numbering at 1 for a new term, but not when a rebuild replays its start."""
+        if term <= self._term:
+            return
+        self._term = term
         self.sent = self.unanswered = self.ticks = 0
         self.given_up = []
         self.timeout_ticks = RESENT_AFTER_TICKS

@@ -108,3 +108,12 @@ def test_the_number_of_databases_is_logged_although_the_first_start_was_killed()
         node.machine.options["databases"] = "2"
         cluster.start(node)
         assert node.pipeline("SELECT 1", "GET key") == [b"OK", b"value"]
+
+
+def test_a_follower_forwards_writes_after_it_has_replayed_its_log_again():
+    with SimulatedReplicatedCluster() as cluster:
+        follower = cluster.followers()[0]
+        assert [follower.call("INCR", "count") for _ in range(3)] == [1, 2, 3]
+        follower.machine.node.replica.state.mark_lost()  # as a failed read does
+        cluster.advance(1)
+        assert [follower.call("INCR", "count") for _ in range(2)] == [4, 5]

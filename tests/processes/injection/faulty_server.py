@@ -18,6 +18,7 @@ from pathlib import Path
 
 from respkv.cli.server import server
 from respkv.config import Config
+from respkv.log.durable_end import MAPPED, STORED
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.serve import serve
 from tests.processes.injection.failing_fsync import failing
@@ -60,6 +61,9 @@ def main(arguments: list[str]) -> int:
         directory = config["dir"]
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
+        if is_lossy and datasync is _no_sync:  # or the server, not the checker, would see the loss
+            for name in (STORED, MAPPED):
+                Path(directory, name).unlink(missing_ok=True)
         patch_clock(Path(directory))
         lossy = _KeepsClosedSegments if datasync is _no_sync else LossyFileSystem
         below = lossy(directory) if is_lossy else RealFileSystem()
