@@ -43,9 +43,9 @@ from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.serve import Serve
 from respkv.node.serve import serve as serve_node
 from respkv.node.shared_settings import has_stored_password
+from respkv.storage.damage import NO_DESCRIPTOR_ERRNOS
 from respkv.system import system
 
-# After a crash, the previous server's HTTP process needs a moment to exit and release its port.
 _NO_MEMORY = (
     "the server stops because it cannot get more memory or another thread. Raise its limits, and "
     "start it again; see docs/troubleshooting.md#a-node-dies-at-every-start"
@@ -54,6 +54,7 @@ _NO_DESCRIPTORS = (
     "the server stops because it has too many open files. Raise the limit (ulimit -n, or "
     "LimitNOFILE under systemd), and start it again"
 )
+# After a crash, the previous server's HTTP process needs a moment to exit and release its port.
 _HTTP_PORT_GRACE_SECONDS = 3.0
 
 
@@ -209,7 +210,7 @@ def _advice_on_shortage(error: BaseException | None) -> str:
     """Return what to do if the machine has caused an error, or one that it followed."""
     if error is None:
         return ""
-    if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
+    if isinstance(error, OSError) and error.errno in NO_DESCRIPTOR_ERRNOS:
         return _NO_DESCRIPTORS
     is_short = isinstance(error, MemoryError) or "can't start new thread" in str(error)
     return _NO_MEMORY if is_short else _advice_on_shortage(error.__context__)
@@ -238,7 +239,7 @@ def _check_http_port(config: Config) -> None:
 
 
 def _describe_os_error(error: OSError, directory: str) -> str:
-    if error.errno in (errno.EMFILE, errno.ENFILE):
+    if error.errno in NO_DESCRIPTOR_ERRNOS:
         return _NO_DESCRIPTORS
     if error.filename is None:
         return str(error)
