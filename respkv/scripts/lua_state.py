@@ -36,8 +36,8 @@ logger = logging.getLogger(__name__)
 MEMORY_MAX: Final = 512 << 20  # memory limit of a script: filling it takes half a second
 HEADROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
 SMALL_BYTES: Final = 16 << 20  # a reply of fewer bytes is small
-CHECKED_BYTES: Final = 32 << 10  # the machine's memory is checked before a reply of this size
-CHECKPOINTS_PER_CHECK: Final = 16  # and regularly, for the smaller ones
+CHECKED_BYTES: Final = 32 << 10  # the machine's memory is checked after so many bytes of replies
+CHECKPOINTS_PER_CHECK: Final = 16  # and regularly, for what the script allocates
 SPARE_BYTES: Final = 4 << 20  # which such a check leaves
 IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
 SOURCE_BYTES_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
@@ -90,6 +90,7 @@ class LuaState:
         self._must_abort = False  # the script has been asked to abort
         self._is_inline_read = False
         self._checkpoints = 0
+        self._unchecked_bytes = 0  # of replies, since the machine's memory was checked
         self._added: list[Any] = []  # arguments of a call, received in batches
         self._pending: Any = iter(())  # words or strings of a reply that Lua has not read yet
         load = self._runtime.eval(b"loadstring")
@@ -297,7 +298,7 @@ class LuaState:
         try:
             reply = self._caller.call(argv)
             if isinstance(reply, bytes) and len(reply) < SMALL_BYTES:
-                _make_sure_of(len(reply))
+                self._make_sure_of(len(reply))
                 return reply
             if is_exact_integer(reply):
                 return reply
@@ -332,7 +333,7 @@ class LuaState:
         if type(reply) is list and set(map(type, reply)) <= {bytes}:
             size = sum(map(len, reply))
             if len(reply) <= PORTION and size < SMALL_BYTES:
-                _make_sure_of(size)
+                self._make_sure_of(size)
                 return False, True, *reply
             self._lift(size)
             self._pending = iter(reply)
@@ -342,7 +343,7 @@ class LuaState:
             self._checkpoint()  # an abort may have been requested meanwhile
         size = sum([len(word) for word in words if type(word) is bytes])
         if len(words) <= PORTION and size < SMALL_BYTES:
-            _make_sure_of(size)
+            self._make_sure_of(size)
             return False, b"words", *words
         self._lift(size)
         self._pending = iter(words)
@@ -363,8 +364,15 @@ class LuaState:
         """Lift the memory limit for a reply of `size` bytes, until Lua calls `restrict`."""
         if self.memory_bytes() + size > MEMORY_MAX:
             raise CommandError(NO_MEMORY)
-        _make_sure_of(size)
+        self._make_sure_of(size)
         self._runtime.set_max_memory(0)
+
+    def _make_sure_of(self, size: int) -> None:
+        """Raise MemoryError if Lua could not copy a reply of this size, or the next small ones."""
+        self._unchecked_bytes += size
+        if self._unchecked_bytes >= CHECKED_BYTES:
+            self._unchecked_bytes = 0
+            require_memory(size + SPARE_BYTES)
 
     def _lacks_memory(self) -> bool:
         """After a failed allocation, return whether the machine is to blame; that stops the node."""
@@ -437,12 +445,6 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )
-
-
-def _make_sure_of(size: int) -> None:
-    """Raise MemoryError if Lua could not copy a reply of this size."""
-    if size >= CHECKED_BYTES:
-        require_memory(size + SPARE_BYTES)
 
 
 def _is_known(count: int, name: Any, subcommand: Any) -> bool:
