@@ -45,11 +45,13 @@ class Message:
     - APPEND_REPLY: `index` is the last matching entry. With `reject` it is the rejected index, and
       (`hint_index`, `hint_term`) is the last entry that could match.
     - HEARTBEAT: `context` is the read round; `index` is 1 if that round may extend the lease;
-      `hint_index` is an entry that the leader refuses to apply.
+      `hint_index` is an entry that the leader refuses to apply; `log_term` is the index of one
+      that it wants witnessed (`node/multiraft/witnesses.py`).
     - HEARTBEAT_REPLY: `context` is the acknowledged round; `hint_index` is an entry that the
       follower refuses to apply (`replica/apply/poison_entries.py`); `index` is its last entry,
       if that is not synced yet. `hint_term` is its consent to skipping that entry, and `reject`
-      an operator's approval; see `Progress`.
+      an operator's approval. `commit` is the index of the snapshot that it asks for, and
+      `log_term` that of the entry that it has witnessed; see `Progress`.
     - TIMEOUT_NOW: the follower campaigns once its log ends at `index`. With `reject`, the follower
       declines the transfer.
     - READ: a follower's ReadIndex request, numbered by `context`.

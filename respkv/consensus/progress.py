@@ -37,6 +37,8 @@ class Progress:
         # To skipping that entry: 0, WILLING, or the index of a request that the follower has stored.
         self.consent = 0
         self.is_approved = False  # an operator has approved that skip at the follower
+        self.wanted_snapshot = 0  # see `Raft.ask_for_snapshot`; 0: none
+        self.witnessed = 0  # an entry that the follower votes by, although it cannot store it
         self.limit: RateLimiter | None = None  # only for a learner
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0

@@ -109,6 +109,7 @@ class Raft:
         self.may_campaign = True  # False while the state machine is being replaced
         self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
         self._wanted_snapshot = 0  # the lowest index of one that helps; see `ask_for_snapshot`
+        self.witness_request = 0  # the entry of this term that the leader wants witnessed; 0: none
         # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
         # Likewise, the last request for consent to such a skip.
@@ -141,8 +142,9 @@ class Raft:
         self.learner_limit = RateLimiter()  # the caller may set one that all its groups share
         self._is_voter = True
         self.is_alone = False  # the only voter, and there are no learners
-        # (term, index) of the last entry when this member was removed; see `_handle_vote_request`.
-        self.removed_at = (0, 0)
+        # This member votes as if its log reached this (term, index): it did before the member was
+        # removed, or the member is a witness of that entry.
+        self.promised_end = (0, 0)
         self._configure()
 
     @property
@@ -411,15 +413,42 @@ class Raft:
             for _ in range(min(index - self.log.last_index, PADDING_ENTRIES_MAX)):
                 self._append_own(self.log_time_ms, b"", NOOP)
 
+    def wanted_snapshot(self) -> int:
+        """As the leader, return the highest index that a follower's `ask_for_snapshot` names."""
+        return max([0, *[each.wanted_snapshot for each in self._followers.all]])
+
+    def request_witnesses(self) -> int:
+        """As the leader, append an entry that those followers can help to commit; return its index."""
+        self.witness_request = self._append_own(self.log_time_ms, b"", NOOP).index
+        return self.witness_request
+
+    def promise(self, term: int, index: int) -> None:
+        """Help to elect no member whose log ends before this entry. The caller has stored that."""
+        self.promised_end = max(self.promised_end, (term, index))
+
+    def _commit_witnessed(self) -> None:
+        index = self.witness_request
+        stored = {each.peer: each.match >= index for each in self._followers.all}
+        stored |= {each.peer: True for each in self._followers.all if each.witnessed == index}
+        if index <= self._persisted_index and self._has_quorum(stored | {self.node_id: True}):
+            self._commit_as_leader(index)
+
     def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
-        self._send(
-            HEARTBEAT_REPLY,
-            leader_id,
-            index=unsynced_index,
-            reject=self.is_approved,
-            hint_index=max(self.halted_before, self._wanted_snapshot),
-            hint_term=self._consent(),
-            context=context,
+        is_witness = self.promised_end == (self.term, self.witness_request)
+        self._ready.messages.append(
+            Message(
+                HEARTBEAT_REPLY,
+                self.node_id,
+                leader_id,
+                self.term,
+                index=unsynced_index,
+                log_term=self.witness_request if is_witness else 0,
+                commit=self._wanted_snapshot,
+                reject=self.is_approved,
+                hint_index=max(self.halted_before, self._wanted_snapshot),
+                hint_term=self._consent(),
+                context=context,
+            )
         )
 
     def resign(self) -> None:
@@ -658,7 +687,7 @@ class Raft:
 
     def restore_after_removal(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         """Restore the term, vote and last entry that this member had when it was removed."""
-        self.removed_at = (last_term, last_index)
+        self.promise(last_term, last_index)
         if term > self.term:
             self.term, self.vote = term, vote
 
@@ -687,6 +716,7 @@ class Raft:
                 self._timer.promise()
             self._commit_to(min(message.commit, self.log.last_index))
             self.is_leader_halted = message.hint_index != 0
+            self.witness_request = message.log_term if self._wanted_snapshot else 0
             self._reply_heartbeat(message.sender, self._unsynced_index(), message.context)
         elif kind == HEARTBEAT_REPLY:
             self._handle_heartbeat_reply(message)
@@ -765,6 +795,9 @@ class Raft:
             return True
         return self.leader_id != 0 and self._timer.is_within_timeout()
 
+    def _is_electable(self) -> bool:
+        return self._is_voter and (self.log.last_term, self.log.last_index) >= self.promised_end
+
     def _become_follower(self, term: int, leader_id: int) -> None:
         if term > self.term:
             self.term = term
@@ -772,7 +805,7 @@ class Raft:
             self._ready.hard_state = (self.term, self.vote)
         self.role = FOLLOWER
         self.leader_id = leader_id
-        self._vouched = 0
+        self._vouched = self.witness_request = 0
         self.notice_limit = UNLIMITED
         self._followers.clear()
         self.read_rounds.end_term()
@@ -786,7 +819,7 @@ class Raft:
         """Start a pre-vote: test for a quorum without deposing a live leader (thesis 9.6)."""
         self.leader_id = 0
         self._timer.draw(leaderless=True)
-        if not self._is_voter:
+        if not self._is_electable():
             return
         self.role = PRE_CANDIDATE
         self._votes = {self.node_id: True}
@@ -796,14 +829,14 @@ class Raft:
         self._request_votes(PRE_VOTE, self.term + 1, is_transfer=False)
 
     def _become_candidate(self, is_transfer: bool = False) -> None:
-        if not self._is_voter:
+        if not self._is_electable():
             return
         trigger = BY_TIMEOUT if self.role == PRE_CANDIDATE else BY_REQUEST
         self.election_trigger = BY_TRANSFER if is_transfer else trigger
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
-        self._vouched = self._wanted_snapshot = 0
+        self._vouched = self._wanted_snapshot = self.witness_request = 0
         self.vote = self.node_id
         self.elections_started += 1
         self._ready.hard_state = (self.term, self.vote)
@@ -833,8 +866,7 @@ class Raft:
                     self._ready.messages.append(message)
 
     def _handle_vote_request(self, message: Message) -> None:
-        # A member that was removed and added again votes as if it still had its former log.
-        own_end = max((self.log.last_term, self.log.last_index), self.removed_at)
+        own_end = max((self.log.last_term, self.log.last_index), self.promised_end)
         up_to_date = (message.log_term, message.index) >= own_end
         if message.kind == PRE_VOTE:
             granted = up_to_date and message.term > self.term and not self._has_live_leader()
@@ -1087,7 +1119,9 @@ class Raft:
 
     def _advance_commit(self) -> None:
         """Commit the highest index durable on a quorum, if it is of this term (paper 5.4.2)."""
-        index = self._followers.majority_match(self._persisted_index)
+        self._commit_as_leader(self._followers.majority_match(self._persisted_index))
+
+    def _commit_as_leader(self, index: int) -> None:
         if index > self.commit_index and self.log.term_at(index) == self.term:
             self._commit_to(index)
             for progress in self._followers.all:
@@ -1194,6 +1228,7 @@ class Raft:
             peer,
             self.term,
             index=int(self.offers_lease),
+            log_term=self.witness_request if self.witness_request <= self._persisted_index else 0,
             commit=progress.commit_sent,
             hint_index=self.halted_before,
             context=self.read_rounds.last,
@@ -1256,8 +1291,11 @@ class Raft:
         progress.received(message.index)
         progress.halted_before = message.hint_index
         progress.consent, progress.is_approved = message.hint_term, message.reject
+        progress.wanted_snapshot, progress.witnessed = message.commit, message.log_term
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
+        if self.witness_request > self.commit_index:
+            self._commit_witnessed()
 
     def acknowledge_round(self, peer: int, number: int) -> None:
         """Count a follower's acknowledgement of a coalesced round of the current term."""

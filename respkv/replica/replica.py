@@ -9,8 +9,10 @@ and `advance`.
 """
 
 import logging
+from bisect import insort
 from collections.abc import Callable
 from contextlib import suppress
+from operator import itemgetter
 from typing import Final
 
 from respkv.clock import TimeSlice
@@ -606,8 +608,8 @@ class Replica(ProposalPath):
             self.sweep()
 
     def call_when_applied(self, index: int, call: Callable[[], None]) -> None:
-        """Invoke `call` between the committed entry `index` and the next; indexes must ascend."""
-        self._when_applied.append((index, call))
+        """Invoke `call` between the committed entry `index` and the next."""
+        insort(self._when_applied, (index, call), key=itemgetter(0))
         if index > self.raft.commit_index:
             self.request_replication_progress()  # otherwise the next heartbeat brings the commit
 

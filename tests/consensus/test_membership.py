@@ -205,7 +205,7 @@ def test_a_removed_member_without_its_log_votes_by_its_last_position() -> None:
     group.cut(1, 4)
     group.heal()
     group.cut(1, 4)
-    group[3].removed_at = left_at
+    group[3].promised_end = left_at
     group.campaign(2)
     group.settle()
     assert group.leaders() == [1]

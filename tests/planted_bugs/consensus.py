@@ -55,6 +55,12 @@ BUGS = [
         test="tests/cluster/failover/test_unsynced_writes.py::test_a_split_survives_a_power_loss",
     ),
     PlantedBug(
+        "everysec: a witness forgets its promise at a restart",
+        "node/cluster/coordinator.py",
+        [("        self._witnesses.restore(replica)\n", "")],
+        test="tests/cluster/failover/test_unsynced_writes.py",
+    ),
+    PlantedBug(
         "presumed leader treated as confirmed",
         "consensus/raft.py",
         [

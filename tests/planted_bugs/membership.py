@@ -35,7 +35,7 @@ BUGS = [
         "consensus/raft.py",
         [
             (
-                "own_end = max((self.log.last_term, self.log.last_index), self.removed_at)",
+                "own_end = max((self.log.last_term, self.log.last_index), self.promised_end)",
                 "own_end = (self.log.last_term, self.log.last_index)",
             )
         ],

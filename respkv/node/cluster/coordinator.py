@@ -70,6 +70,7 @@ from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
+from respkv.node.multiraft.witnesses import Witnesses
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Kind, Publisher
 from respkv.node.replicated.broadcast import Broadcaster
@@ -217,6 +218,7 @@ class ClusterCoordinator:
                 # The preferred leader knows which node leads.
                 view.set_leader(partition, view.preferred[partition], 0)
         self._set_view(view)
+        self._witnesses = Witnesses(self.partitions.snapshot_managers, self.membership)
         self._guard = RollbackGuard(
             self.node, self.membership, self.partitions, self._fs, self._directory, self._announce
         )
@@ -569,6 +571,7 @@ class ClusterCoordinator:
     def tick(self, disk_is_stalled: bool) -> None:
         """Advance all cluster components by one heartbeat interval."""
         self.partitions.tick()
+        self._witnesses.tick()
         self._guard.tick()
         check_password(self.node, self.membership, self.topology)
         if self._broadcaster is not None:
@@ -715,6 +718,7 @@ class ClusterCoordinator:
         self.consistency_check.durable(partition, index, digest)
 
     def adopt(self, replica: Replica) -> None:
+        self._witnesses.restore(replica)
         self._adopt(replica)
 
     def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:

@@ -128,7 +128,7 @@ class Rebalancer:
 
     def _delete(self, partition: int, replica: Replica) -> None:
         raft = replica.raft
-        last_term, last_index = max((raft.log.last_term, raft.last_index), raft.removed_at)
+        last_term, last_index = max((raft.log.last_term, raft.last_index), raft.promised_end)
         try:
             self._membership.persist_deleted_replica(
                 partition, DeletedReplicaState(raft.term, raft.vote, last_term, last_index)

@@ -59,6 +59,7 @@ class Membership:
         self.semantics = DEFAULT_SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.topology = ""
         self.deleted_replicas: dict[int, DeletedReplicaState] = {}  # by partition
+        self.witnessed: dict[int, tuple[int, int]] = {}  # (term, index) by partition
         self.incarnations: list[Position] = []  # the latest, oldest first
         self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
         self.own_address: dict[str, Any] = {}  # once it has moved; see cluster/locator.py
@@ -160,6 +161,10 @@ class Membership:
     def persist_deleted_replica(self, partition: int, state: DeletedReplicaState) -> None:
         """Persist the Raft state of a replica that is about to be deleted."""
         self._persist("deleted_replicas", {**self.deleted_replicas, partition: state})
+
+    def persist_witnessed(self, partition: int, term: int, index: int) -> None:
+        """Persist the entry of which a replica becomes a witness (`witnesses.py`)."""
+        self._persist("witnessed", {**self.witnessed, partition: (term, index)})
 
     def join(
         self, initial_cluster: InitialCluster, replacements: list[Replacement], topology: str = ""
@@ -272,6 +277,10 @@ class Membership:
                 int(partition): DeletedReplicaState(*state)
                 for partition, state in fields.get("left", {}).items()
             }
+            self.witnessed = {
+                int(partition): (term, index)
+                for partition, (term, index) in fields.get("witnessed", {}).items()
+            }
             self.incarnations = decode_positions(fields.get("runs", []))
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
             self.own_address = fields.get("address", {})
@@ -299,6 +308,7 @@ class Membership:
             "address": self.own_address,
             "requirepass": self.has_requirepass,
             "used_6": self._has_used_semantics_6,
+            "witnessed": self.witnessed,
             "left": {
                 partition: [state.term, state.vote, state.last_term, state.last_index]
                 for partition, state in self.deleted_replicas.items()

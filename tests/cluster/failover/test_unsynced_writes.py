@@ -3,6 +3,7 @@
 import pytest
 
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 
@@ -103,6 +104,49 @@ def test_a_node_gives_up_the_writes_that_the_others_have_lost(saves, restarts):
         node.kill()
         cluster.start(node)
         assert (local_value(node, "key"), local_value(node, "new")) == (b"synced", b"1")
+
+
+def leave_the_leader_with_a_node_that_gives_up_writes(cluster):
+    """Return that node, the new leader, and the third node, which is down."""
+    node = leave_last_writes_on_the_leader(cluster)
+    others = [each for each in cluster.nodes if each is not node]
+    leader, down = sorted(others, key=lambda each: each.call("ROLE")[0] != b"master")
+    down.kill()
+    cluster.heal(settle=False)
+    return node, leader, down
+
+
+@pytest.mark.parametrize("command", ["SET new 1", "EVAL \"return redis.call('INCR', 'new')\" 0"])
+def test_a_node_that_gives_up_writes_completes_the_quorum(command):
+    options = "--appendfsync", "no", "--cluster-hold-ms", "60000"
+    with SimulatedReplicatedCluster(*options) as cluster:
+        node, leader, down = leave_the_leader_with_a_node_that_gives_up_writes(cluster)
+        with InlineClient(leader) as writer:
+            writer.send_all(command)
+            for _ in range(100):
+                cluster.advance(0.05)
+                writer.send_all("EVAL \"return redis.call('INCR', 'later')\" 0")
+            assert writer.reply() in (b"OK", 1)
+            assert [writer.reply() for _ in range(100)] == list(range(1, 101))
+        assert node.pipeline("GET key", "GET new", "INCR later") == [b"synced", b"1", 101]
+        cluster.start(down)
+        assert down.call("GET", "later") == b"101"
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_witness_helps_to_elect_no_node_that_lacks_the_entry(restarts):
+    options = "--appendfsync", "no", "--cluster-hold-ms", "60000"
+    with SimulatedReplicatedCluster(*options) as cluster:
+        node, leader, down = leave_the_leader_with_a_node_that_gives_up_writes(cluster)
+        assert leader.call("SET", "key", "acknowledged") == b"OK"
+        leader.kill()  # before its snapshot has arrived
+        if restarts:
+            reboot(node)
+        down.launch()
+        cluster.advance(10)
+        assert b"master" not in (node.call("ROLE")[0], down.call("ROLE")[0])
+        cluster.start(leader)
+        assert {each.call("GET", "key") for each in cluster.nodes} == {b"acknowledged"}
 
 
 def test_a_node_that_syncs_every_write_stops_instead_and_says_how_to_rejoin():

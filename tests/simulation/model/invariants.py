@@ -12,8 +12,10 @@ from respkv.keyspace.slots import SLOTS
 from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
 from respkv.log.snapshot import INHERITED_INDEX
+from respkv.node.multiraft.cluster_file import FILE, _fields
 from respkv.replica.core.reads import LEASE_MS
 from respkv.replica.replica import Replica
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.violation import Violation
 from tests.simulation.model.saved_states import Replay
 from tests.simulation.model.watched_replica import WatchedReplica
@@ -173,6 +175,20 @@ class PartitionInvariants:
             return True
         return held is not None and _holds(held, index, self.applied[index][0])
 
+    def witnesses(self) -> list[int]:
+        """Return the nodes that durably vote as if they held those entries; none under `always`."""
+        index = max(self._lasting, default=0)
+        if self.cluster.invariants.syncs_before_ack or not index:
+            return []
+        return [
+            node.id
+            for node in self.cluster.nodes.values()
+            for disk in _durable_disks(node)
+            if FILE in disk.names("data")
+            and tuple(_fields(disk, "data")["witnessed"].get(str(self.partition), (0, 0)))
+            >= (self.applied[index][0], index)
+        ]
+
 
 def _are_equal(one: EntryLog, other: EntryLog, first: int, last: int) -> bool:
     """Compare terms and cached entries; `check_entry` compares the rest when they are applied."""
@@ -189,6 +205,11 @@ def _latest_on(recovered: list[RecoveredPartition | None]) -> list[Configuration
         for partition in recovered
         if partition is not None and partition.configurations
     ]
+
+
+def _durable_disks(node: "SimulatedNode") -> list[FaultyDisk]:
+    lost = [] if node.lost_disk is None else [node.lost_disk]
+    return [*lost, *node.given_up, *([] if node.is_lost else [node.disk.durable_image()])]
 
 
 def _holds(held: RecoveredPartition, index: int, term: int) -> bool:
@@ -266,6 +287,8 @@ class Invariants:
                 known += _latest_on(
                     [disk.get(partition) for contents in disks.values() for disk in contents]
                 )
+            if holding and not any(self._is_quorum(holding, each) for each in known):
+                holding += one.witnesses()
             if known and not any(self._is_quorum(holding, each) for each in known):
                 raise Violation(
                     f"entry {one.applied_index} of partition {partition} was acknowledged and is "
@@ -303,11 +326,7 @@ class Invariants:
 
     def _durable_contents(self, node: "SimulatedNode") -> list[dict[int, RecoveredPartition]]:
         """Return the durable contents of a node's disk, and of the disks that it has lost."""
-        disks = [] if node.lost_disk is None else [node.lost_disk]
-        disks += node.given_up
-        if not node.is_lost:
-            disks.append(node.disk.durable_image())
-        return [recover(disk, "data").partitions for disk in disks]
+        return [recover(disk, "data").partitions for disk in _durable_disks(node)]
 
     # --- bootstrap -----------------------------------------------------------------------------
 
