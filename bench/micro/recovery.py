@@ -77,7 +77,7 @@ def main() -> None:
             print(
                 f"read {reading:.2f} s, replayed {replaying:.2f} s: {rates[-1]:,.0f} commands/s, "
                 f"{options.commands / cpu:,.0f} a second of processor time ("
-                f"{sum(database.size() for database in keyspace.databases):,} keys)"
+                f"{sum(database.size() for database in keyspace.databases.values()):,} keys)"
             )
             del keyspace
         print(f"median {sorted(rates)[len(rates) // 2]:,.0f} commands/s")

@@ -301,7 +301,7 @@ class Restore:
             )
         found = [
             (db, database)
-            for db, database in enumerate(keyspace.databases)
+            for db, database in keyspace.databases.items()
             if options.db in (None, db)
             and database.size()
             and (matches is None or any(map(matches, database.iter_keys())))

@@ -1,4 +1,4 @@
-"""One numbered database: values by key, and keys by position for random picks and scans."""
+"""Numbered databases: values by key, and keys by position for random picks and scans."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -396,3 +396,55 @@ class Database:
         value = cached.value
         if isinstance(value, Hash) and value.deadlines is not None:
             self._expiring_hashes.remove(cached.key, value.deadlines)
+
+
+class Databases:
+    """A keyspace's databases. Each is created on first use, and costs nothing before.
+
+    Which empty databases exist differs between replicas, so no replicated state may depend on it.
+    The lists of `values` and `items` never change, and so may be iterated in steps.
+    """
+
+    def __init__(self, count: int, backing: Backing) -> None:
+        self._count = count
+        self._backing = backing
+        self._by_number: dict[int, Database] = {}
+        self._items: list[tuple[int, Database]] = []
+        self._values: list[Database] = []
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __getitem__(self, db: int) -> Database:
+        database = self._by_number.get(db)
+        if database is None:
+            database = self[db] = Database(self._backing)
+        return database
+
+    def __setitem__(self, db: int, database: Database) -> None:
+        if not 0 <= db < self._count:
+            raise IndexError(f"database {db} is out of range")
+        self._by_number[db] = database
+        self._items, self._values = [], []
+
+    def items(self) -> list[tuple[int, Database]]:
+        """Return the databases that exist, with their numbers, in ascending order."""
+        if not self._items:
+            self._items = [(db, self._by_number[db]) for db in sorted(self._by_number)]
+        return self._items
+
+    def values(self) -> list[Database]:
+        """Return the databases that exist, in ascending order."""
+        if not self._values:
+            self._values = [database for _, database in self.items()]
+        return self._values
+
+    def resize(self, count: int) -> list[Database]:
+        """Keep `count` databases, or more if later ones hold keys; return those that are removed."""
+        self._count = max([count, *[db + 1 for db, each in self.items() if each.size()]])
+        removed = [self._by_number.pop(db) for db, _ in self.items() if db >= self._count]
+        self._items, self._values = [], []
+        return removed
+
+
+NO_DATABASES: Final = Databases(0, Backing())

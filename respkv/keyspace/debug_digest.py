@@ -43,7 +43,7 @@ def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Ste
     digests: dict[int, _KeysDigest] = {}
     walks = []
     for keyspace in keyspaces:
-        for db, database in enumerate(keyspace.databases):
+        for db, database in keyspace.databases.items():
             if database.size():
                 add = digests.setdefault(db, _KeysDigest()).add
                 walks.append(

@@ -26,8 +26,8 @@ Sampled = tuple[int, int, int]
 def has_victims(keyspace: Keyspace, policy: str) -> bool:
     """Return whether there is any key that the policy allows to evict."""
     if policy.startswith("allkeys"):
-        return any([database.size() > 0 for database in keyspace.databases])
-    return any([database.deadlines.count > 0 for database in keyspace.databases])
+        return any([database.size() > 0 for database in keyspace.databases.values()])
+    return any([database.deadlines.count > 0 for database in keyspace.databases.values()])
 
 
 def sample_victims(
@@ -36,7 +36,7 @@ def sample_victims(
     """Return the best candidates for freeing `wanted_bytes`, without reading a record."""
     volatile = policy.startswith("volatile")
     count = 0
-    for database in keyspace.databases:
+    for database in keyspace.databases.values():
         count += database.deadlines.count if volatile else database.size()
     if not count:
         return []
@@ -45,7 +45,7 @@ def sample_victims(
     per_key = 1 if policy.endswith(("random", "ttl")) else samples
     sampled = min(keys * per_key + samples, SAMPLED_MAX)
     candidates: list[Candidate] = []
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         size = database.deadlines.count if volatile else database.size()
         if size:
             share = max(1, sampled * size // count)
@@ -56,8 +56,8 @@ def sample_victims(
     return [(db, at, tables[db].address(at)) for _, db, at in candidates[:keys_max]]
 
 
-def _key_tables(keyspace: Keyspace) -> list[Table]:
-    return [database.cache.table for database in keyspace.databases]
+def _key_tables(keyspace: Keyspace) -> dict[int, Table]:
+    return {db: database.cache.table for db, database in keyspace.databases.items()}
 
 
 def probe_victims(keyspace: Keyspace, sampled: list[Sampled], wanted_bytes: int) -> Probe:
@@ -83,7 +83,7 @@ def choose_victims(
     for db, position, address in sampled:
         if wanted_bytes <= 0:
             break
-        if db >= len(tables) or position >= tables[db].count:
+        if db not in tables or position >= tables[db].count:
             continue
         if tables[db].address(position) != address:
             continue
@@ -123,7 +123,7 @@ def evict_keys(keyspace: Keyspace, db: int, keys: list[bytes], counters: list[in
 
 def sum_keys(keyspace: Keyspace) -> int:
     """Return the number of keys of all databases."""
-    return sum([database.size() for database in keyspace.databases])
+    return sum([database.size() for database in keyspace.databases.values()])
 
 
 def _candidates(

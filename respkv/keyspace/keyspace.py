@@ -29,7 +29,7 @@ from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.context import CommandContext
 from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys, counter_of
-from respkv.keyspace.database import Database
+from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
 from respkv.keyspace.halves import SplitState
@@ -99,7 +99,7 @@ class Keyspace:
         self.unknown_counters: CounterSet = set()
         # Equal on all replicas:
         self.split: SplitState = SplitState()
-        self.databases: list[Database] = [Database(self.backing) for _ in range(databases)]
+        self.databases: Databases = Databases(databases, self.backing)
         self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
         self.counters: vec[u64] = vec[u64]([0] * COUNTERS)
@@ -156,14 +156,15 @@ class Keyspace:
 
     def rearrange(self) -> None:
         """Give the collections of all databases the form that suits them; call it between commands."""
-        for database in self.databases:
+        for database in self.databases.values():
             if database.misplaced:
                 paging.rearrange(database, self.local.lazy_free)
 
     def use_backing(self, backing: Backing, first: Database) -> None:
         """Go on with another backing, in which only the first database has keys."""
         self.backing, self._records = backing, backing.subtables.records()
-        self.databases = [first, *[Database(backing) for _ in self.databases[1:]]]
+        self.databases = Databases(len(self.databases), backing)
+        self.databases[0] = first
         self.select(0)
 
     def select(self, db: int) -> None:
@@ -514,7 +515,7 @@ class Keyspace:
     def next_deadline_ms(self) -> int | None:
         """Return when the next sweep of keys is due, up to 1 s after the earliest deadline."""
         window = -1
-        for database in self.databases:
+        for database in self.databases.values():
             if database.deadlines.count:
                 first = database.deadlines.first_window()
                 if window < 0 or first < window:
@@ -527,7 +528,7 @@ class Keyspace:
         removed = 0
         while removed < keys_max:
             window, db = -1, 0
-            for number, database in enumerate(self.databases):
+            for number, database in self.databases.items():
                 if database.deadlines.count:
                     first = database.deadlines.first_window()
                     if window < 0 or first < window:
@@ -555,7 +556,7 @@ class Keyspace:
     def sweep_fields(self, fields_max: int) -> None:
         """Remove about `fields_max` expired hash fields at most, earliest first in each database."""
         selected_db = self.db_index
-        for db, database in enumerate(self.databases):
+        for db, database in self.databases.items():
             for deadline_ms, key in database.expiring_hashes().due(self.now_ms, fields_max):
                 if fields_max > 0:
                     self.select(db)
@@ -692,14 +693,12 @@ class Keyspace:
 
     def flush_all(self) -> int:
         """Empty every database and return how many keys there were."""
-        return sum([self.flush(db) for db in range(len(self.databases))])
+        return sum([self.flush(db) for db, _ in self.databases.items()])
 
     def resize_databases(self, count: int) -> None:
         """Resize to `count` databases, or more if the last ones still hold keys."""
-        databases = self.databases
-        while len(databases) > count and not databases[-1].size():
-            self.local.lazy_free.add_database(databases.pop())
-        databases += [Database(self.backing) for _ in range(count - len(databases))]
+        for database in self.databases.resize(count):
+            self.local.lazy_free.add_database(database)
         self.select(0)
 
     def swap(self, first_db: int, second_db: int) -> None:
@@ -738,7 +737,7 @@ class Keyspace:
         self.local, replaced.local = replaced.local, LocalState()
         self.local.seen_expired.clear()
         replaced.backing.close()  # first, so that no `KeyWalk` holds files it will not read
-        for database in replaced.databases:
+        for database in replaced.databases.values():
             self.local.lazy_free.add_database(database)
 
     def abort_split(self) -> None:
@@ -750,7 +749,9 @@ class Keyspace:
     def tables(self) -> list[Table]:
         """Return the table of each database, followed by all subtables."""
         subtables = self.backing.subtables.by_number.values()
-        return [each.cache.table for each in self.databases] + [each.table for each in subtables]
+        return [each.cache.table for each in self.databases.values()] + [
+            each.table for each in subtables
+        ]
 
     def has_lost_values(self) -> bool:
         """Return whether a record of any table is known to be lost."""
@@ -767,7 +768,7 @@ class Keyspace:
         total = KEYSPACE_BYTES + self.libraries.bytes + self.local.index_memory.used_bytes
         if self.has_feed:
             total += self.feed.stream.memory_bytes()
-        for database in self.databases:
+        for database in self.databases.values():
             if database.uncounted:
                 database.count_changed()
             total += database.used_bytes()
@@ -779,7 +780,7 @@ class Keyspace:
     def track_accesses(self, accesses: AccessTracker | None) -> None:
         """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
         self.local.accesses = accesses
-        for database in self.databases:
+        for database in self.databases.values():
             database.accesses = AccessHistory()
 
     def idle_ms(self, key: bytes) -> int:

@@ -213,7 +213,9 @@ class Node:
 
     def key_count(self) -> int:
         """Return the number of keys in all local replicas."""
-        return sum([db.size() for each in self.replicas() for db in each.keyspace.databases])
+        return sum(
+            [db.size() for each in self.replicas() for db in each.keyspace.databases.values()]
+        )
 
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""

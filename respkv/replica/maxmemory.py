@@ -165,7 +165,7 @@ class MemoryGuard:
         replicas = self._replicas()
         found = False
         for replica in replicas:
-            databases = replica.keyspace.databases
+            databases = replica.keyspace.databases.values()
             if any([database.unpacked_count() for database in databases]):
                 share = 0
                 if self.policy != NO_EVICTION and has_victims(replica.keyspace, self.policy):

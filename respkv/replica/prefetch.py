@@ -11,7 +11,7 @@ from respkv.commands.element_probes import probe_elements
 from respkv.commands.table import MOVABLE_KEYS, PUBSUB, Command, lookup
 from respkv.entry import Entry
 from respkv.errors import CommandError, DataUnreadable
-from respkv.keyspace.database import Database
+from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
 from respkv.replica.apply.replay import parse_entry
 from respkv.replica.apply.transaction import Transaction
@@ -30,7 +30,7 @@ _FLUSHES: Final = frozenset((b"FLUSHALL", b"FLUSHDB", b"SWAPDB"))
 class CommandProbe(Probe):
     """Follows commands in their order. They have not been checked yet, so any may be malformed."""
 
-    def __init__(self, databases: list[Database], db: int) -> None:
+    def __init__(self, databases: Databases, db: int) -> None:
         super().__init__()
         self.db = db
         self._databases = databases
@@ -78,7 +78,7 @@ class CommandProbe(Probe):
 
     def add_sweep(self, keys_max: int, now_ms: int) -> None:
         """Probe the keys that a sweep at this time removes."""
-        for database in self._databases:
+        for database in self._databases.values():
             for position in database.deadlines.next_swept(now_ms, keys_max):
                 database.probe_position(position, self)
             if database.size():
@@ -134,7 +134,7 @@ class CommandProbe(Probe):
     def _add_flush(self, name: bytes, argv: Argv) -> None:
         """Probe all keys of small databases: each of them changes its counter for WATCH."""
         named = [self._db_named(word) for word in argv[1:]] if name == b"SWAPDB" else [self.db]
-        for db, database in enumerate(self._databases):
+        for db, database in self._databases.items():
             if (name == b"FLUSHALL" or db in named) and database.size() <= COUNTED_SINGLY:
                 for position in range(database.size()):
                     database.probe_position(position, self)

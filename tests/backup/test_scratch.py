@@ -41,7 +41,7 @@ def test_a_long_replay_needs_little_memory_and_space_and_no_file_names(scratch, 
     values = {}
 
     def check(keyspace, offset_ms):
-        (database,) = keyspace.databases
+        (database,) = keyspace.databases.values()
         values.update({key: value for key, value, _ in database.iter_items()})
         assert keyspace.backing.budget.used_bytes < 3 * VALUE_BYTES
         assert keyspace.backing.store.disk_bytes() < 3 * KEYS * VALUE_BYTES

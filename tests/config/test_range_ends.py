@@ -33,7 +33,6 @@ def ends_of(option):
 
 
 ENDS = {name: ends for name, option in OPTIONS.items() if (ends := ends_of(option))}
-ENDS["databases"] = ("1", "1024")  # 65536 of them take seconds to create
 both_ends = pytest.mark.parametrize("end", [0, 1], ids=["lowest", "highest"])
 
 
@@ -80,8 +79,8 @@ def is_served(server):
 @both_ends
 @pytest.mark.parametrize("mode", [SimulatedServer, SimulatedReplicatedCluster, SimulatedCluster])
 def test_nodes_work_and_recover_with_all_options_at_one_end(mode, end):
-    # The harness needs several clients, few databases, and the replicas that a failover needs.
-    names = ENDS.keys() - {"maxclients", "databases", "cluster-replication-factor"}
+    # The harness needs several clients, and the replicas that a failover needs.
+    names = ENDS.keys() - {"maxclients", "cluster-replication-factor"}
     names -= {"cluster-election-timeout-ms"} if end else set()
     with mode(*arguments(end, sorted(names))) as cluster:
         for _ in range(2):

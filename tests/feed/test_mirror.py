@@ -19,7 +19,7 @@ from tests.feed.calls import WRITES, Calls
 def stored(keyspace):
     """Return every value and deadline, without the statistics whose changes cause no events."""
     found = {}
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         for key, original, deadline_ms in database.iter_items():
             value = original.copy() if isinstance(original, Stream) else original
             for group in value.groups.values() if isinstance(value, Stream) else ():
@@ -41,7 +41,7 @@ class MirroredKeyspace:
 
     def apply(self, argv, elapsed_ms=1):
         """Run a command, also on a second replica that keeps its values in the other form."""
-        for database in self._unpacked.databases:
+        for database in self._unpacked.databases.values():
             for key, value, _ in list(database.iter_items()):
                 if isinstance(value, Packed):
                     unpack(database, key, value)

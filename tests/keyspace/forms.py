@@ -11,7 +11,7 @@ from respkv.keyspace.types.values import Container
 def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[int, int]:
     """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
     packed = unpacked = 0
-    for database in keyspace.databases:
+    for database in keyspace.databases.values():
         for key in list(database.cache.by_key):
             value = database.get(key)
             if not isinstance(value, Container):

@@ -188,7 +188,7 @@ def test_sweep_removes_only_expired_keys_in_all_databases() -> None:
     assert keyspace.sweep(100) == 0
     assert keyspace.db_index == 5
     assert keyspace.next_deadline_ms() == 1_000_000 | 1_023
-    assert [database.size() for database in keyspace.databases[:3]] == [20, 0, 20]
+    assert [keyspace.databases[db].size() for db in range(3)] == [20, 0, 20]
 
 
 def test_a_moved_deadline_leaves_nothing_behind_for_the_sweep() -> None:

@@ -52,7 +52,7 @@ class Timeless(Ours):
     def end_round(self, number: int) -> None:
         """Pack as a node does at the end of a round."""
         for _ in range(2):
-            while pack_some(self.keyspace.databases, UNPACKED_MAX, number * IDLE_MS):
+            while pack_some(self.keyspace.databases.values(), UNPACKED_MAX, number * IDLE_MS):
                 pass
 
 
@@ -194,7 +194,7 @@ def test_unpacked_values_are_bounded_during_replay(monkeypatch: pytest.MonkeyPat
 
 def test_a_surplus_is_packed_in_steps_that_keep_up_with_reads() -> None:
     ours = Timeless()
-    databases = ours.keyspace.databases
+    databases = ours.keyspace.databases.values()
     keys = [b"%d" % number for number in range(2 * KEYS_AT_ONCE)]
     for key in keys:
         ours.call([b"RPUSH", key, b"a"])

@@ -60,7 +60,7 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 
 def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
-    for database in keyspace.databases:
+    for database in keyspace.databases.values():
         assert database.size() == len(database.cache.by_position)
         assert set(database.copy_keys()) == set(database.cache.by_key)
         assert all(

@@ -64,7 +64,7 @@ def test_a_checkpoint_of_format_2_gives_the_state_its_writer_had() -> None:
     node = checkpoint_fixture.read()
     keyspace = node.replica.keyspace
     assert state_digest(keyspace).hex() == CHECKPOINT_DIGEST
-    (database,) = keyspace.databases
+    (database,) = keyspace.databases.values()
     node.run(*[f"DEL {key.decode()}" for key in database.copy_keys()])  # uses hashes and weights
     assert (database.size(), database.used_bytes()) == (0, 0)
     node.save()

@@ -19,7 +19,7 @@ def contents(keyspace):
     """Return the values that never expire."""
     return {
         (db, key): bytes(value)
-        for db, database in enumerate(keyspace.databases)
+        for db, database in keyspace.databases.items()
         for key, value, deadline_ms in database.iter_items()
         if deadline_ms is None
     }

@@ -56,12 +56,12 @@ class StoredKeyspace(Driver):
 
 def check_sizes(keyspace: Keyspace) -> None:
     """Delete all keys, one by one; no memory and no record may remain counted."""
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         keyspace.select(db)
         for key in database.copy_keys():
             keyspace.delete(key)
-        assert database.used_bytes() == keyspace.tables()[db].live_bytes == 0
-    indexes = [each for database in keyspace.databases for each in database.subtables()]
+        assert database.used_bytes() == database.tables()[0].live_bytes == 0
+    indexes = [each for database in keyspace.databases.values() for each in database.subtables()]
     assert all(each.table.count == 0 for each in indexes)
     owned = {*indexes, *keyspace.feed.stream.subtables()}
     assert set(keyspace.backing.subtables.by_number.values()) == owned

@@ -61,8 +61,8 @@ class CheckpointReader:
         """Read every record; return the chunks that precede the keys in a snapshot."""
         with self._opened() as keyspace:
             self._check_sizes(keyspace.backing)
-            for db, database in enumerate(keyspace.databases):
-                table = keyspace.tables()[db]
+            for db, database in keyspace.databases.items():
+                table = database.tables()[0]
                 for position in range(table.count):
                     if damage := self._damage_at(db, database, table, position):
                         self._damaged[db, position] = damage
@@ -84,7 +84,7 @@ class CheckpointReader:
             if self._is_feed_lost:
                 source.feed.restart(0)
             keyspace = yield from load_state_incrementally(first_chunks(source), backing)
-            for db, original in enumerate(source.databases):
+            for db, original in source.databases.items():
                 copy = keyspace.databases[db]
                 for position in range(original.size()):
                     if (db, position) not in self._damaged:

@@ -82,7 +82,7 @@ def open_(keyspace: Keyspace, argv: Argv) -> Reply:
     if argv[6] not in (REPORT, REFUSE) or not argv[5]:
         raise BadSyntax
     is_first = not (imports.is_open() or argv[4] or imports.outcome == REOPENED)
-    if is_first and any([database.size() for database in keyspace.databases]):
+    if is_first and any([database.size() for database in keyspace.databases.values()]):
         raise CommandError(_NOT_EMPTY)
     _seek(keyspace, argv[:6])
     if imports.write_policy != REFUSE:

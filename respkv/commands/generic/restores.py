@@ -65,7 +65,7 @@ def begin(keyspace: Keyspace, argv: Argv) -> Reply:
             _run_in(keyspace, 0, [[b"SET", argv[2], argv[5]]])
         _delete_temporary(keyspace)
         keyspace.restore = RestoreState(argv[3])
-    return sum([database.size() for database in keyspace.databases])
+    return sum([database.size() for database in keyspace.databases.values()])
 
 
 @_subcommand("APPLY", -7, WRITE | DENYOOM)

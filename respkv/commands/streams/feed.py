@@ -175,7 +175,7 @@ def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _start(keyspace: Keyspace, name: bytes, prefixes: list[bytes]) -> None:
-    for db, key in product(range(len(keyspace.databases)), own_names(keyspace) or [name]):
+    for (db, _), key in product(keyspace.databases.items(), own_names(keyspace) or [name]):
         if keyspace.contains_in(db, key):
             raise CommandError(
                 b"ERR database %d has a key named %b, and the change feed needs that name: RENAME "

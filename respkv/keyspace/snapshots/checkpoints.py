@@ -39,16 +39,17 @@ class KeyspaceCheckpoint:
         """A portable one has whole dumps in place of subtables, so release 0.4 can open it."""
         store, registry = keyspace.backing.store, keyspace.backing.subtables
         assert store is not None
-        indexes = [database.expiring_hashes() for database in keyspace.databases]  # counts changes
+        databases = keyspace.databases.items()
+        indexes = {db: database.expiring_hashes() for db, database in databases}  # counts changes
         keyspace.rearrange()
         subtables = list(registry.by_number.values())
         is_portable = is_portable and not any([each.table.rows.number for each in subtables])
         self._semantics = keyspace.context.semantics
-        self._key_caches = [database.cache for database in keyspace.databases]
-        self._caches = [*self._key_caches, *([] if is_portable else subtables)]
+        self._key_caches = {db: database.cache for db, database in databases}
+        self._caches = [*self._key_caches.values(), *([] if is_portable else subtables)]
         self._last_subtable = 0 if is_portable else registry.last_number
-        self._indexes = [b"" if is_portable else index.head() for index in indexes]
-        tables = {db: cache.table for db, cache in enumerate(self._key_caches)}
+        self._indexes = {db: b"" if is_portable else index.head() for db, index in indexes.items()}
+        tables = {db: cache.table for db, cache in self._key_caches.items()}
         tables.update({} if is_portable else {-each.number: each.table for each in subtables})
         self._checkpoint = Checkpoint(store, tables)
         self._first_chunks = freeze_first_chunks(keyspace, self._checkpoint.on_close, is_portable)
@@ -68,7 +69,7 @@ class KeyspaceCheckpoint:
                 cache.write_pending(WRITTEN_PER_STEP)
                 yield WRITTEN_PER_STEP
         yield from self._checkpoint.committing(name, self._chunks())
-        dumped_bytes = sum([cache.dumped_bytes for cache in self._key_caches])
+        dumped_bytes = sum([cache.dumped_bytes for cache in self._key_caches.values()])
         return self._checkpoint.written_bytes + dumped_bytes
 
     def close(self) -> None:
@@ -78,7 +79,7 @@ class KeyspaceCheckpoint:
         self._checkpoint.close()
 
     def _chunks(self) -> Iterator[bytes]:
-        caches = list(enumerate(self._key_caches))
+        caches = self._key_caches.items()
         fields: dict[str, object] = {
             "semantics": self._semantics,
             "sizes": {db: cache.saved_bytes for db, cache in caches if cache.saved_bytes},

@@ -37,7 +37,7 @@ from typing import Final
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.value_records import load_object, needs_attachment
-from respkv.keyspace.database import Database
+from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.packed.forms import packed_from_dump
 from respkv.keyspace.paged.forms import loading_large
 from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
@@ -211,7 +211,7 @@ def _large_container(head: bytes, value: Container, packer: Packer) -> Iterator[
 class Reader:
     """Loads the chunks that follow the header into databases; chunks must come in order."""
 
-    def __init__(self, databases: list[Database]) -> None:
+    def __init__(self, databases: Databases) -> None:
         self._databases = databases
         self._shared: list[bytes] = []
         self._parts: list[bytes] = []
@@ -297,7 +297,7 @@ def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer
     return _COUNTED.pack(b"S", db, len(keys)) + packer.pack([*keys, *values])
 
 
-def _read_strings(chunk: bytes, databases: list[Database], shared: list[bytes]) -> None:
+def _read_strings(chunk: bytes, databases: Databases, shared: list[bytes]) -> None:
     _, db, count = _COUNTED.unpack_from(chunk)
     parts = unpack_items(chunk, _COUNTED.size, 2 * count, shared)
     for at in range(count):

@@ -72,7 +72,7 @@ class RdbWriter:
         for name, arguments in keyspace.indexes.by_name.items():
             packed = pack_length(1 + len(arguments)) + pack_strings([name, *arguments])
             write(b"%c%b" % (opcodes.AUXILIARY, pack_strings([opcodes.INDEX_FIELD, packed])))
-        for db, database in enumerate(keyspace.databases):
+        for db, database in keyspace.databases.items():
             if database.size():
                 write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
             for key, value, deadline_ms in database.iter_items():

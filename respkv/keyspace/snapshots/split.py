@@ -16,7 +16,7 @@ def split_obstacle(keyspace: Keyspace, layout: Layout | None = None) -> str:
         return "an import is unfinished: complete it, or run respkv import --abort"
     if keyspace.restore.is_open():
         return "a restore is unfinished: if it has stopped, run the same respkv restore again"
-    if any([database.size() for database in keyspace.databases[1:]]):
+    if any([database.size() for db, database in keyspace.databases.items() if db]):
         return "a database other than 0 has keys"
     if keyspace.indexes.by_name:
         return "cluster mode has no search: drop the indexes that FT._LIST shows with FT.DROPINDEX"
@@ -91,7 +91,7 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
     for call in list(keyspace.blocked.by_id.values()):
         if slot_of(call.keys[0]) >= halves.first_upper_slot:
             keyspace.blocked.answer(call, SlotMoved())
-    for database in keyspace.databases:
+    for database in keyspace.databases.values():
         keyspace.local.lazy_free.add_database(database)
     keyspace.backing.close()
     keyspace.use_backing(halves.lower.backing, halves.lower.database)

@@ -38,7 +38,7 @@ def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     for section in SECTIONS:
         is_feed = section.dump is _dump_feed
         yield from feed_chunks(keyspace.feed, hashes) if is_feed else section.dump(keyspace)
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         if database.size() or database.deadlines.count:
             yield from chunk_format.digest_chunks(db, database, hashes)
 
@@ -51,7 +51,7 @@ def dump_state(keyspace: Keyspace) -> Iterator[bytes]:
     """
     yield from first_chunks(keyspace)
     shared = SharedStrings() if keyspace.context.semantics >= SHARED_STRINGS_SEMANTICS else None
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         yield from chunk_format.database_chunks(db, database, shared)
 
 
@@ -100,20 +100,21 @@ def load_state_incrementally(
     chunks: Iterable[bytes], backing: Backing | None = None
 ) -> Steps[Keyspace]:
     """Like `load_state`, but incrementally: at most one chunk per step."""
-    keyspace: Keyspace | None = None
-    reader = chunk_format.Reader([])
     unread = iter(chunks)
+    header = next(unread, None)
+    if header is None:
+        raise InvariantViolation("the snapshot is empty")
+    now_ms, databases, counters = chunk_format.read_header(header)
+    keyspace = Keyspace(databases, backing)
+    keyspace.now_ms = keyspace.context.leader_ms = now_ms
+    keyspace.load_counters(counters)
+    reader = chunk_format.Reader(keyspace.databases)
+    yield len(header)
     for chunk in unread:
-        if keyspace is None:
-            now_ms, databases, counters = chunk_format.read_header(chunk)
-            keyspace = Keyspace(databases, backing)
-            keyspace.now_ms = keyspace.context.leader_ms = now_ms
-            keyspace.load_counters(counters)
-            reader = chunk_format.Reader(keyspace.databases)
-        elif reader.begins(b"C", chunk, chunk_format.CHUNK_BYTES):
+        if reader.begins(b"C", chunk, chunk_format.CHUNK_BYTES):
             yield from reader.reading_container(chunk, unread)
             continue
-        elif reader.begins(b"E", chunk):
+        if reader.begins(b"E", chunk):
             dump = reader.dump_of(chunk, unread)
             _load_feed_head(keyspace, dump)
             _use_feed(keyspace, (yield from reader.loading_value(Stream.type_code, chunk, dump)))
@@ -123,8 +124,6 @@ def load_state_incrementally(
             else:
                 reader.read(joined)
         yield len(chunk)
-    if keyspace is None:
-        raise InvariantViolation("the snapshot is empty")
     return keyspace
 
 

@@ -14,7 +14,7 @@ def dirty_bytes(keyspace: Keyspace) -> int:
 
 
 def _caches(keyspace: Keyspace) -> list[Cache]:
-    caches = [database.cache for database in keyspace.databases]
+    caches = [database.cache for database in keyspace.databases.values()]
     return [*caches, *keyspace.backing.subtables.by_number.values()]
 
 
@@ -23,7 +23,9 @@ def detached_bytes(keyspace: Keyspace) -> int:
     store = keyspace.backing.store
     if store is None or not store.attachments:
         return 0
-    kept = {name for database in keyspace.databases for name in database.cache.attachments()}
+    kept = {
+        name for database in keyspace.databases.values() for name in database.cache.attachments()
+    }
     size = sum([size for name, size in store.attachments.items() if name not in kept])
     return size and max(size - dirty_bytes(keyspace), 0)
 
@@ -36,7 +38,7 @@ def rewrite_record(keyspace: Keyspace, table: Table, position: int) -> bool:
 def lost_values(keyspace: Keyspace) -> list[tuple[int, LogDamaged, bytes | None]]:
     """Return the database, the damage and, if it is known, the key of each lost value."""
     found: list[tuple[int, LogDamaged, bytes | None]] = []
-    for db, database in enumerate(keyspace.databases):
+    for db, database in keyspace.databases.items():
         found += [(db, *loss) for loss in database.cache.table.lost.values()]
         losses = [database.paged_loss_of(cached.key) for cached in database.cache.paged()]
         found += [(db, loss.damage, loss.key) for loss in losses if loss is not None]
@@ -49,5 +51,5 @@ def rewrite_files(keyspace: Keyspace) -> None:
     store = keyspace.backing.store
     assert store is not None
     store.use_files({}, store.attachments)
-    for database in keyspace.databases:
+    for database in keyspace.databases.values():
         database.cache.rewrite_attached()

@@ -88,7 +88,7 @@ class Sharding:
         node.confirm_users(lambda read: self.counts.collect(lambda counts: report(counts, read)))
 
     def _other_databases(self) -> dict[str, int]:
-        databases = enumerate(self._node.replica.keyspace.databases)
+        databases = self._node.replica.keyspace.databases.items()
         return {str(db): each.size() for db, each in databases if db and each.size()}
 
     def _obstacle(self) -> str:

@@ -195,7 +195,7 @@ def _digest(session: Connection, argv: Argv) -> Reply:
     replicas = session.node.replicas()
     keyspaces = [each.keyspace for each in replicas if each.leads or each.routing.forwards_writes]
     reply = SteppedReply(dataset_digest(keyspaces), [], looks_up=True)
-    size = sum(database.used_bytes() for each in keyspaces for database in each.databases)
+    size = sum(database.used_bytes() for each in keyspaces for database in each.databases.values())
     return reply if size > DIGESTED_BYTES else reply.finish()
 
 

@@ -53,7 +53,7 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
         b"functions.caches": 0,
     }
     keys, overhead = 0, KEYSPACE_BYTES * len(node.replicas())
-    for db in range(len(node.replicas()[0].keyspace.databases)):
+    for db in sorted({db for each in node.replicas() for db, _ in each.keyspace.databases.items()}):
         count = sum([replica.keyspace.databases[db].size() for replica in node.replicas()])
         if count:
             keys += count

@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from respkv.errors import CommandError
+from respkv.keyspace.database import NO_DATABASES
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once_pipeline import BYTES_MAX
@@ -18,7 +19,7 @@ class _ClusterProbe(CommandProbe):
     """Looks for each key in its partition, unless the client will be redirected."""
 
     def __init__(self, router: ClusterRouter, reads_followers: bool) -> None:
-        super().__init__([], 0)
+        super().__init__(NO_DATABASES, 0)
         self._router = router
         self._reads_followers = reads_followers
 
@@ -33,7 +34,8 @@ def probe_requests(router: Replica | ClusterRouter, client: Session, runs: list[
     if isinstance(router, ClusterRouter):
         probe: CommandProbe = _ClusterProbe(router, client.reads_followers)
     else:
-        probe = CommandProbe([] if router.refusals.busy else router.keyspace.databases, client.db)
+        databases = NO_DATABASES if router.refusals.busy else router.keyspace.databases
+        probe = CommandProbe(databases, client.db)
     probe.add_runs(runs)
     for argvs, _ in runs:
         if len(argvs[0]) == 5 and argvs[0][0] == b"RESPKV.ONCE":

@@ -331,7 +331,9 @@ def least_limit_bytes(config: Config) -> int:
 
 
 def _largest_value_bytes(replicas: list[Replica]) -> int:
-    databases = [database for replica in replicas for database in replica.keyspace.databases]
+    databases = [
+        database for replica in replicas for database in replica.keyspace.databases.values()
+    ]
     return max([each.cache.largest_pinned_bytes() for each in databases], default=0)
 
 
@@ -340,6 +342,8 @@ def unevictable_bytes(replicas: list[Replica]) -> int:
     used = 0
     for replica in replicas:
         keyspace = replica.keyspace
-        used += sum([each.index_bytes() + each.pinned_bytes() for each in keyspace.databases])
+        used += sum(
+            [each.index_bytes() + each.pinned_bytes() for each in keyspace.databases.values()]
+        )
         used += keyspace.local.index_memory.used_bytes
     return used

@@ -17,7 +17,7 @@ def keyspace_fields(node: Node) -> dict[str, object]:
     expires: Counter[int] = Counter()
     total_ttl_ms: Counter[int] = Counter()
     for replica in node.reported_replicas():
-        for number, db in enumerate(replica.keyspace.databases):
+        for number, db in replica.keyspace.databases.items():
             keys[number] += db.size()
     for number, count, ttls_ms in _sampled_ttls(node):
         expires[number] += count
@@ -44,7 +44,7 @@ def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
     replicas, now_ms = node.reported_replicas(), node.runtime.now_ms()
     for replica in replicas:
         keyspace, wanted = replica.keyspace, max(SAMPLED_KEYS_MIN, SAMPLED_KEYS // len(replicas))
-        for number, db in enumerate(keyspace.databases):
+        for number, db in keyspace.databases.items():
             deadlines = db.deadlines
             if not deadlines.count:
                 continue

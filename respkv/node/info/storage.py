@@ -7,7 +7,9 @@ def storage_fields(node: Node) -> dict[str, object]:
     """Return the cache and the storage engine's files, summed over the local replicas."""
     budget, volume = node.runtime.storage.budget, node.runtime.storage.volume
     replicas, managers = node.replicas(), node.snapshot_managers()
-    databases = [database for replica in replicas for database in replica.keyspace.databases]
+    databases = [
+        database for replica in replicas for database in replica.keyspace.databases.values()
+    ]
     lookups = budget.hits + budget.misses
     return {
         "cache_bytes": budget.used_bytes,

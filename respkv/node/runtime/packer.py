@@ -25,7 +25,7 @@ def packing(replicas_of: Callable[[], list[Replica]], memory: MemoryGuard, clock
         is_idle = not memory.unpacked_surplus
         for replica in replicas:
             share = UNPACKED_MAX // len(replicas)
-            if pack_some(replica.keyspace.databases, share, clock.monotonic_ms()):
+            if pack_some(replica.keyspace.databases.values(), share, clock.monotonic_ms()):
                 is_idle = False
                 yield 0
         yield PAUSE_SECONDS if is_idle else 0

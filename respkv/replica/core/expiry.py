@@ -43,7 +43,7 @@ class Expirer:
         has_past_window = deadline_ms is not None and deadline_ms < now_ms
         has_fields = False
         due: list[tuple[int, int]] = []  # databases and positions
-        for db, database in enumerate(keyspace.databases):
+        for db, database in keyspace.databases.items():
             if database.size() and database.may_have_expired(now_ms):
                 has_fields |= database.expiring_hashes().earliest_ms < now_ms
                 if not has_past_window:

@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from respkv.errors import InvariantViolation
+from respkv.keyspace.database import NO_DATABASES
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
 from respkv.keyspace.snapshots.chunk_format import Digest, Reader
@@ -74,7 +75,9 @@ def test_pieces_give_the_same_state_and_digest_as_a_whole_dump(keyspace, name): 
     assert of_dump.value() == digest
     assert max(len(chunk) for chunk in chunks if chunk[:1] != b"T") < MIB
     assert b"+C" in [chunk[:2] for chunk in chunks]
-    joined = list(filter(None, map(Reader([]).join, chunks)))  # as earlier releases write them
+    joined = list(
+        filter(None, map(Reader(NO_DATABASES).join, chunks))
+    )  # as earlier releases write them
     for snapshot in chunks, joined:
         loaded = load_state(snapshot)
         assert loaded.lookup(b"k").dump() == value.dump()
