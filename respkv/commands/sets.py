@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 from itertools import compress
-from typing import cast
+from typing import Final, cast
 
 from respkv.commands.arguments import glance_at, parse_natural, parse_positive
 from respkv.commands.common.incremental_algebra import (
@@ -15,6 +15,7 @@ from respkv.commands.common.incremental_algebra import (
 from respkv.commands.common.operands import Operand, common_members, filtered, operands_at
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import is_long_read, reply_of, reply_of_all
 from respkv.commands.table import (
@@ -35,9 +36,11 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.packed.set import PackedSet, new_packed_set
 from respkv.keyspace.types.set import Set, all_integers
-from respkv.semantics import BULK_REMOVAL_SEMANTICS
+from respkv.semantics import BULK_REMOVAL_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.wire.reply import LARGE_BYTES, Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
+
+ONE_PAGE_MAX: Final = 128  # members for SSCAN; since 7.2 Redis keeps this many in a listpack
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert")
@@ -344,4 +347,6 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 3)
     if set_.encoding(keyspace.node.limits) == b"intset":
         return options.page_reply(0, set_.in_order(keyspace.node.limits))
+    if len(set_) <= ONE_PAGE_MAX and semantics_in_use(keyspace) >= SMALL_SET_PAGE_SEMANTICS:
+        options.count = ONE_PAGE_MAX
     return options.reply(set_)

@@ -7,6 +7,7 @@ from typing import Any, Final
 from respkv.keyspace.cache.attachments import AttachmentReader
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CLEAN, Cache, CachedKey
+from respkv.keyspace.cache.origins import REMOVED_MAX, Origins
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.cache.value_records import decode
 from respkv.keyspace.expires import Deadlines, window_end_ms
@@ -31,6 +32,7 @@ class Database:
 
     When a key is removed, the last key takes its position. This order is replicated state: it
     follows from the log alone, and SCAN cursors are positions, so a scan survives a leader change.
+    A key that the same entry writes again returns to its position; see `cache/origins.py`.
 
     Only the package `keyspace` uses `cache`. Other code calls the methods under "stored keys". These
     include expired keys that were not removed yet, return values in either form, and record no access
@@ -44,6 +46,7 @@ class Database:
         self.registry: Subtables = backing.subtables
         self._expiring_hashes = ExpiringHashes(self.registry)  # stale for the `uncounted` keys
         self.cache = Cache(table, self.deadlines, backing.budget, self._expiring_hashes.update)
+        self.origins: Origins | None = None  # from an entry's first removal to its end
         self.misplaced: dict[
             bytes, None
         ] = {}  # keys whose values may need another form: `paging.py`
@@ -203,6 +206,23 @@ class Database:
         stop = self.size() if end is None else min(end, self.size())
         return [key for at in range(start, stop) if (key := self.cache.key_at(at)) is not None]
 
+    def scan_end(self) -> int:
+        """Return the cursor at which a scan begins."""
+        return self.size() if self.origins is None else self.origins.end
+
+    def page_positions(self, start: int, end: int) -> list[int]:
+        """Return the positions that a scan visits between the cursors `end` and `start`."""
+        origins, size = self.origins, self.size()
+        if origins is None:
+            return list(range(min(end, size) - 1, start - 1, -1))
+        found = [origins.position_of(origin, size) for origin in range(end - 1, start - 1, -1)]
+        return [position for position in found if position >= 0]
+
+    def page_keys(self, start: int, end: int) -> list[bytes]:
+        """Return the keys at the `page_positions` that have a name."""
+        keys = [self.cache.key_at(position) for position in self.page_positions(start, end)]
+        return [key for key in keys if key is not None]
+
     def iter_keys(self) -> Iterator[bytes]:
         """Iterate over the keys by position; none may be added or removed meanwhile."""
         for position in range(self.size()):
@@ -287,6 +307,53 @@ class Database:
                 self.clear_deadline(cached)
             self.deadlines.key_removed(cached.position, self.size())
         self.accesses.key_removed(cached.position, self.size())
+        if self.origins is not None:
+            self.origins.key_removed(cached.position, self.size())
+
+    def keep_origin(self, cached: CachedKey) -> None:
+        """Remember the origin of a key that is about to be removed, until `use_origins`."""
+        origins = self.origins
+        if origins is None or len(origins.removed) >= REMOVED_MAX:
+            origins = Origins(self.size())
+            self.use_origins(origins)
+        origins.removed[cached.key] = origins.at(cached.position)
+
+    def origins_after_flush(self) -> Origins:
+        """Return the origins for an empty database that replaces this one."""
+        own, after = self.origins or Origins(self.size()), Origins(self.scan_end())
+        after.removed = own.removed
+        for position in range(self.size()):
+            if (key := self.key_at(position)) is not None:
+                after.removed[key] = own.at(position)
+        return after
+
+    def use_origins(self, origins: Origins | None) -> None:
+        """Replace the origins. After None, no position can rise above its present value."""
+        self.origins = origins
+        self.cache.table.may_swap = origins is not None
+
+    def move_to_origin(self, added: CachedKey, origins: Origins) -> None:
+        """Move a key that was just appended to its origin, unless that is above the last position.
+
+        The key that it displaces becomes the last one, and the same rule applies to that.
+        """
+        last, origin = added.position, origins.claim(added.key)
+        position = min(origin, last)
+        while origin < last:
+            self._swap_with_last(origin)
+            origin = origins.take(origin)
+        origins.put(last, origin)
+        added.position = position  # also if it is not cached
+
+    def _swap_with_last(self, position: int) -> None:
+        if self.walks:
+            for walk in self._live_walks():
+                walk.before_swap(position)
+        last = self.size() - 1
+        self.cache.swap(position, last)
+        if self.deadlines.count:
+            self.deadlines.swap(position, last, self.size())
+        self.accesses.swap(position, last)
 
     def drop(self) -> None:
         """Leave the store; the database must not be freed while it has `walks`."""

@@ -99,6 +99,12 @@ class Deadlines:
             self._move(last, position)
         self._records.truncate(RECORD_WORDS * last)
 
+    def swap(self, first: int, second: int, size: int) -> None:
+        """Follow two keys that exchange their positions, which are below `size`."""
+        self._move(first, size)
+        self._move(second, first)
+        self._move(size, second)
+
     def in_order(self) -> Iterator[int]:
         """Yield the positions in an order in which `set` rebuilds equal buckets."""
         for window in sorted([int(self._window_of(each)) for each in self._used_buckets()]):

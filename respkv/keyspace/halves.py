@@ -91,6 +91,7 @@ class Halves:
         self.lower = lower
         self.upper = upper
         self.first_upper_slot: int = layout.slots[-1].start
+        source.use_origins(None)  # or a key could rise above the end, and never be copied
         self._end = source.size()
         self._large: dict[bytes, Half] = {}  # keys with a placeholder, until `move_large_values`
 
@@ -116,6 +117,7 @@ class Halves:
 
         Further keys in `changed` do not affect the result, so replicas may differ in them.
         """
+        self.source.use_origins(None)
         self._end = self.keys_left()
         for key in sorted(changed):
             self.source.cache.budget.trim()

@@ -59,12 +59,12 @@ def scan_keys(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, list[by
     already visited.
     """
     start, end = scan_range(keyspace, cursor, count)
-    return start, _existing(keyspace, range(end - 1, start - 1, -1))
+    return start, _existing(keyspace, keyspace.database.page_positions(start, end))
 
 
 def scan_range(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
-    """Return the start, which is the next cursor, and the end of a page's positions."""
-    end = keyspace.database.size()
+    """Return the start, which is the next cursor, and the end of a page; see `page_positions`."""
+    end = keyspace.database.scan_end()
     if 0 < cursor < end:
         end = cursor
     return max(end - count, 0), end
@@ -72,10 +72,10 @@ def scan_range(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
 
 def all_keys(keyspace: Keyspace) -> list[bytes]:
     """Return every key that has not expired."""
-    return _existing(keyspace, range(keyspace.size()))
+    return _existing(keyspace, list(range(keyspace.size())))
 
 
-def _existing(keyspace: Keyspace, positions: range) -> list[bytes]:
+def _existing(keyspace: Keyspace, positions: list[int]) -> list[bytes]:
     """Filter keys by lookups, which may remove expired ones from the database or raise."""
     database, latest_ms = keyspace.database, max(keyspace.now_ms, keyspace.context.leader_ms)
     keys = [database.key_at(position) for position in positions]
@@ -102,7 +102,7 @@ def reads_slowly(keyspace: Keyspace, start: int, end: int) -> bool:
     """Return whether a plain read of these positions needs many, large or cold records."""
     if keyspace.database.cache.is_complete() or not is_plain_read(keyspace):
         return False
-    probe = Probe()
+    probe, end = Probe(), min(end, keyspace.size())
     return (
         end - start > READS_AT_ONCE
         or keyspace.database.probe_range(start, end, STEP_BYTES, probe) > start

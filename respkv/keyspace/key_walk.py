@@ -23,9 +23,8 @@ Inspect = Callable[[bytes, Value, bool], bool]
 class KeyWalk:
     """Walks down from `end` to `start`, and reports each key exactly once. It caches nothing.
 
-    New keys get positions that are already passed. So only a removal disturbs the walk, and the
-    database announces it. Values are those at the time of the visit. A key that moves below `start`
-    is left to the next page of the scan.
+    New keys get positions that are already passed. So only a removal or a swap disturbs the walk,
+    and the database announces both. Values are those at the time of the visit.
 
     The database refers to the walk weakly, so a reply that is dropped needs no cleanup.
     """
@@ -55,6 +54,17 @@ class KeyWalk:
         self._found: list[bytes] = []  # not yet reported
         self._skipped: set[int] = set()  # positions ahead, to which a new or visited key has moved
         database.walks.append(weakref.ref(self, database.walks.remove))
+
+    def follow_origins(self) -> None:
+        """Make a new walk that of a scan's page, whose bounds are cursors; see `page_positions`."""
+        database = self._database
+        if database.origins is not None:
+            positions = database.page_positions(self._start, self._end)
+            self._end = min(self._end, database.size())
+            self._skipped = set(range(self._start, self._end)).difference(positions)
+            for position in positions:
+                if position < self._start:
+                    self._visit(position)
 
     def has_more(self) -> bool:
         """Return whether `step` must be called again."""
@@ -93,14 +103,25 @@ class KeyWalk:
         """Handle the removal of a key, whose position the last key will take."""
         last = self._database.size() - 1
         if self._start <= position < self._end:
-            try:
-                self._visit(position)
-            except RecordLost as loss:
-                self._loss = loss
+            self._visit_early(position)
             if last >= self._end or last in self._skipped:
                 self._skipped.add(position)
+        elif position < self._start <= last < self._end:
+            self._visit_early(last)  # a swap may take it back before the next page
         self._skipped.discard(last)
         self._end = min(self._end, last)
+
+    def before_swap(self, position: int) -> None:
+        """Handle the exchange of a key with the last one, whose position is already passed."""
+        if self._start <= position < self._end:
+            self._visit_early(position)
+            self._skipped.add(position)
+
+    def _visit_early(self, position: int) -> None:
+        try:
+            self._visit(position)
+        except RecordLost as loss:
+            self._loss = loss
 
     def before_drop(self) -> None:
         """Keep the records of a database that is being flushed or split, as compaction no longer will."""

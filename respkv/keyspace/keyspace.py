@@ -50,6 +50,7 @@ from respkv.keyspace.types.memory_estimate import (
 from respkv.keyspace.types.values import Container, Unloaded, Value, copy_value
 from respkv.semantics import (
     FLUSH_PER_KEY_SEMANTICS,
+    KEY_ORIGIN_SEMANTICS,
     PROMPT_EXPIRY_SEMANTICS,
     SEMANTICS,
     WATCH_EXPIRY_SEMANTICS,
@@ -61,6 +62,7 @@ from respkv.storage.table import Table
 
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
 SEEN_EXPIRED_MAX: Final = 500
+FLUSHED_ORIGINS_MAX: Final = 8_192  # keys; a flush must read the name of each to keep its origin
 
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
 # WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
@@ -97,6 +99,7 @@ class Keyspace:
         self.split_off: Keyspace | None = None  # the child of a split, until it is taken
         # The modification counters that a replay could not reproduce, because a value is lost.
         self.unknown_counters: CounterSet = set()
+        self._with_origins: list[Database] = []  # until the end of the entry
         # Equal on all replicas:
         self.split: SplitState = SplitState()
         self.databases: Databases = Databases(databases, self.backing)
@@ -126,6 +129,7 @@ class Keyspace:
 
     def begin_entry(self, term: int, index: int, time_ms: int, semantics: int = SEMANTICS) -> None:
         """Start applying the log entry (term, index); log time never goes back."""
+        self.end_entry()
         self.context.semantics = semantics
         self.now_ms = max(self.now_ms, time_ms)
         self.context.leader_ms = self.now_ms
@@ -144,6 +148,11 @@ class Keyspace:
             paging.rearrange(self.database, self.local.lazy_free)
         self._budget.trim()
         self.select(0)
+
+    def end_entry(self) -> None:
+        """Note that all commands of the entry have run: its removals are now final."""
+        while self._with_origins:
+            self._with_origins.pop().use_origins(None)
 
     def trim_cache(self) -> None:
         """Keep the cache and its files within their limits; call it between two commands."""
@@ -335,6 +344,8 @@ class Keyspace:
             self.notify(NEW, b"new", key)
             cached, is_access = self._cache.add(key, value), True
             self.database.track(cached)
+            if self.database.origins is not None:
+                self.database.move_to_origin(cached, self.database.origins)
         else:
             self._replace(cached, value)
             if cached.deadline_ms >= 0 and not keeps_deadline:
@@ -464,6 +475,10 @@ class Keyspace:
 
     def _unlink(self, cached: CachedKey, has_expired: bool = False) -> Value:
         key, value = cached.key, cached.value
+        if not has_expired and self.context.semantics >= KEY_ORIGIN_SEMANTICS:
+            if self.database.origins is None:
+                self._with_origins.append(self.database)
+            self.database.keep_origin(cached)
         self.database.remove(cached)
         if not has_expired or self.context.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
@@ -684,6 +699,9 @@ class Keyspace:
                 self._append_event(db, FLUSHED, b"")
             self._count_keys_of(db)
             self.databases[db] = Database(self.backing)
+            if removed <= FLUSHED_ORIGINS_MAX and self.context.semantics >= KEY_ORIGIN_SEMANTICS:
+                self._with_origins.append(self.databases[db])
+                self.databases[db].use_origins(database.origins_after_flush())
             self.local.flushed_index = self.context.index
             self.local.lazy_free.add_database(database)
             if self._blocked_keys:

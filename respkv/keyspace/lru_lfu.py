@@ -40,6 +40,14 @@ class AccessHistory:
                 self.words.set_unsaved(2 * last + word, 0)
             self.words.truncate(2 * last)
 
+    def swap(self, first: int, second: int) -> None:
+        """Follow two keys that exchange their positions."""
+        if self.words.end():
+            for word in range(2):
+                moved = self.words.get(2 * first + word)
+                self.words.set_unsaved(2 * first + word, self.words.get(2 * second + word))
+                self.words.set_unsaved(2 * second + word, moved)
+
 
 class AccessTracker:
     """The LRU/LFU settings and algorithm, shared by all keyspaces of a node.

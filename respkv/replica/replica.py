@@ -676,6 +676,7 @@ class Replica(ProposalPath):
         elif not is_replayed:
             self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
             self._executor.run_items(self, batch.items)
+            self.keyspace.end_entry()
         elif batch.origin is not None:
             self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch.results is not None:

@@ -85,7 +85,7 @@ def drop_index(keyspace: Keyspace, argv: Argv) -> Reply:
         if keyspace.size() > DROP_AT_ONCE_KEYS:
             raise CommandError(NOT_AT_ONCE)
         run_logged(keyspace, [b"RESPKV.DROPPING", argv[1]])
-        _delete_documents(keyspace, schema, 0, keyspace.size())
+        _delete_documents(keyspace, schema, 0, keyspace.database.scan_end())
     elif argv[2:] in ([], [b""]):  # older versions of redis-py send the empty argument
         checked_schema(keyspace, argv, selector.READ)
     else:
@@ -107,7 +107,7 @@ def drop_step(keyspace: Keyspace, argv: Argv) -> Reply:
     schema = checked_schema(keyspace, call, selector.READ | selector.WRITE)
     if int(argv[2]) == FROM_THE_END:
         run_logged(keyspace, [b"RESPKV.DROPPING", argv[1]])
-    end = min(int(argv[2]), keyspace.size())
+    end = min(int(argv[2]), keyspace.database.scan_end())
     start = max(0, end - DROP_STEP_KEYS)
     _delete_documents(keyspace, schema, start, end)
     if start:
@@ -207,10 +207,10 @@ def _delete_documents(keyspace: Keyspace, schema: Schema, start: int, end: int) 
     database = keyspace.databases[0]
     keys = [
         key
-        for key in database.copy_keys(start, end)
+        for key in database.page_keys(start, end)
         if key.startswith(schema.prefixes)
         and database.loss_of(key) is None
         and has_type(schema, database.glance(key))
     ]
     if keys:
-        run_logged(keyspace, [b"DEL", *reversed(keys)])
+        run_logged(keyspace, [b"DEL", *keys])

@@ -1,8 +1,10 @@
 """Passes over a store's records: compaction frees the space of dead ones, a scrub finds damage.
 
 Both walk the positions downwards, so a key that fills the gap of a removed one is never missed.
+A swap may move that key up again, so it voids the steps that were taken since the removal.
 """
 
+import sys
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Final
@@ -196,8 +198,14 @@ def _walking(
     wanted = bytes([slot in slots for slot in range(max(slots, default=-1) + 1)])
     appended = records.appended_bytes
     for table in tables if files else ():
-        end, cost, is_prefetched = table.count, 0, False
-        while (end := min(end, table.count)) and not table.is_dropped:
+        cost, is_prefetched, swaps = 0, False, table.swaps
+        end = sure_end = sys.maxsize  # no swap can move an unvisited record to `sure_end` or above
+        while not table.is_dropped:
+            if table.swaps != swaps:
+                end, swaps = sure_end, table.swaps
+            end = min(end, table.count)
+            if not end:
+                break
             if not is_prefetched:
                 owed = COST_PER_APPENDED_BYTE * (records.appended_bytes - appended)
                 cost = min(STEP_COST + owed, cost_max)
@@ -209,6 +217,8 @@ def _walking(
                 continue  # keys may have moved meanwhile
             visit(table, positions)
             end, appended, is_prefetched = start, records.appended_bytes, False
+            if not table.may_swap:
+                sure_end = end
             yield cost
 
 

@@ -104,6 +104,9 @@ class Table:
         self.live_bytes = 0
         self.rows = WordArray()
         self.columns = [WordArray() for _ in range(columns)]
+        # The owner sets `may_swap` from the first `remove` that a `swap` may undo.
+        self.may_swap = False
+        self.swaps = 0
         self.is_dropped = False  # compaction no longer keeps its records
         self.kept_files: dict[int, RecordFile] | None = None  # for readers of a dropped table
         self.is_vital = False  # the owner cannot go on without any of its records
@@ -325,15 +328,28 @@ class Table:
             self.live_bytes -= size_at(old)
             self._linked -= 1
             self._relink(position, rows.get(ROW_WORDS * position + NEXT))
-        moved = 0 if position == last else self.address(last)
-        if moved:
-            self._relink(last, position + 1)
-            rows.set(ROW_WORDS * position + HASH, rows.get(ROW_WORDS * last + HASH))
-            rows.set_unsaved(ROW_WORDS * position + NEXT, rows.get(ROW_WORDS * last + NEXT))
-            self._set_address(last, 0)
-        if moved or old:
-            self._set_address(position, moved)
+        if (position == last or not self._move(last, position)) and old:
+            self._set_address(position, 0)
         rows.truncate(ROW_WORDS * last)
+
+    def swap(self, first: int, second: int) -> None:
+        """Exchange two positions. Neither may end up higher than it was before `may_swap`."""
+        self.swaps += 1
+        self._move(first, self.count)
+        self._move(second, first)
+        self._move(self.count, second)
+
+    def _move(self, source: int, target: int) -> bool:
+        """Move a record to a position outside the hash chains; return False if there is none."""
+        rows, address = self.rows, self.address(source)
+        if not address:
+            return False
+        self._relink(source, target + 1)
+        rows.set(ROW_WORDS * target + HASH, rows.get(ROW_WORDS * source + HASH))
+        rows.set_unsaved(ROW_WORDS * target + NEXT, rows.get(ROW_WORDS * source + NEXT))
+        self._set_address(source, 0)
+        self._set_address(target, address)
+        return True
 
     def arrays(self) -> list[WordArray]:
         """Return the arrays that checkpoints save."""

@@ -6,6 +6,7 @@ POWER_LOSS = (
     "tests/storage/test_keyspace.py::"
     "test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint"
 )
+SCAN_ORDER = "tests/storage/test_scan_order.py::"
 
 BUGS = [
     PlantedBug(
@@ -133,5 +134,35 @@ BUGS = [
             )
         ],
         test="tests/node/test_read_errors.py::test_a_replay_gives_up_nothing_that_it_cannot_read",
+    ),
+    PlantedBug(
+        "scan: a replaced key stays at the end",
+        "keyspace/keyspace.py",
+        [("self.database.keep_origin(cached)", "pass")],
+        test="tests/cluster/routing/test_replaced_keys.py::test_a_key_that_is_replaced_is_returned",
+    ),
+    PlantedBug(
+        "scan: a page within an entry follows the positions",
+        "commands/generic/scan.py",
+        [("    walk.follow_origins()\n", "")],
+        test=SCAN_ORDER + "test_a_page_between_the_removal_and_the_write_of_another_key",
+    ),
+    PlantedBug(
+        "scan: a walk ignores a swap",
+        "keyspace/database.py",
+        [("walk.before_swap(position)", "pass")],
+        test=SCAN_ORDER + "test_scans_walks_checkpoints_and_compactions_between_any_two_commands",
+    ),
+    PlantedBug(
+        "scan: compaction ignores a swap",
+        "storage/compaction.py",
+        [("if table.swaps != swaps:", "if False:")],
+        test=SCAN_ORDER + "test_compaction_finds_a_record_that_moves_up_past_it",
+    ),
+    PlantedBug(
+        "scan: a key rises past a split's copy",
+        "keyspace/halves.py",
+        [("        self.source.use_origins(None)\n", "")],
+        test=SCAN_ORDER + "test_a_split_copies_every_key_although_a_step_divides_a_replacement",
     ),
 ]

@@ -5,6 +5,14 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 
+def semantics_in_use(keyspace: Keyspace) -> int:
+    """Return the semantics of the running command.
+
+    A read goes by the cluster's number: the last entry of a quiet partition may be much older.
+    """
+    return keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
+
+
 def accepts_newer_option(keyspace: Keyspace) -> bool:
     """Return whether a handler may act on an option that Redis 7.0 does not have.
 
@@ -17,8 +25,6 @@ def accepts_newer_option(keyspace: Keyspace) -> bool:
     """
     if keyspace.context.in_legacy_script:
         return False
-    # A read goes by the cluster's number: the last entry of a quiet partition may be much older.
-    semantics = keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
-    if semantics < NEWER_COMMANDS_SEMANTICS:
+    if semantics_in_use(keyspace) < NEWER_COMMANDS_SEMANTICS:
         raise NeedsUpgrade
     return True

@@ -160,7 +160,7 @@ def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     keyspace.select(db)
     keyspace.context.leader_ms = keyspace.now_ms  # a read in this entry may have advanced it
     cursor, end = scan_range(keyspace, cursor, CLEARED_KEYS)
-    keys = keyspace.database.copy_keys(cursor, end)[::-1]
+    keys = keyspace.database.page_keys(cursor, end)
     with _own_writes(keyspace):
         for key in keys:
             if slots[slot_of(key)] and keyspace.delete(key):

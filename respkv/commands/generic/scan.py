@@ -116,6 +116,7 @@ def scan_incrementally(
         return type_name(value).lower() == options.type_name
 
     walk = walk_keys(keyspace, start, end, None if options.type_name is None else has_type)
+    walk.follow_origins()
     is_plain = is_plain_read(keyspace)
     array = _array(KeyList().collecting(walk, options.matches, False), is_plain)
     looks_up = not is_plain or options.type_name is not None

@@ -6,7 +6,7 @@ began is *pending*: it is written before it changes again, or moves to another p
 
 Once the cache is full, a short string *bypasses* it unless it was missed recently: caching a key and
 evicting another costs more than reading or writing its record. So does any key of which a command
-needs only the head. A bypassing `CachedKey` is valid until the next removal. It can be read, get or
+needs only the head. A bypassing `CachedKey` is valid until a key moves. It can be read, get or
 lose a deadline, and be passed to `overwrite` and `remove`.
 """
 
@@ -513,6 +513,17 @@ class Cache:
             moved.position = cached.position
             self.by_position[moved.position] = moved
         self.table.remove(cached.position)
+
+    def swap(self, first: int, second: int) -> None:
+        """Exchange the positions of two keys."""
+        for position in first, second:
+            if position in self.by_position:
+                self._write_if_pending(self.by_position[position])
+        moved = [self.by_position.pop(at) for at in (first, second) if at in self.by_position]
+        for cached in moved:
+            cached.position = first + second - cached.position
+            self.by_position[cached.position] = cached
+        self.table.swap(first, second)
 
     # --- admission and eviction --------------------------------------------------------------
 

@@ -123,7 +123,10 @@ class EntryReplay:
             context.position += 1
             self._next += 1
         context.applying, self._paused_db = False, keyspace.db_index
-        return self._next == len(self._argvs)
+        if self._next < len(self._argvs):
+            return False
+        keyspace.end_entry()
+        return True
 
     def _begin_run(self) -> bool:
         """Go on to the next run of commands, or transaction; return False at the entry's end."""

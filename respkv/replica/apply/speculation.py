@@ -113,6 +113,7 @@ class Speculation:
                 self.outcomes.append(self._outcome)
                 if item[4] != LOCAL:  # LOCAL items run when their reply is due
                     self._run_item(item)
+            keyspace.end_entry()
         finally:
             keyspace.context.effects = keyspace.context.publish = None
             keyspace.context.applying = False
