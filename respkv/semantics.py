@@ -66,3 +66,5 @@ PAGES_SEMANTICS: Final = 7  # checkpoints may have subtables, which release 0.4 
 BACK_LENGTH_SEMANTICS: Final = 8
 KEY_ORIGIN_SEMANTICS: Final = 8  # a key that an entry removes and writes again keeps its position
 SMALL_SET_PAGE_SEMANTICS: Final = 8  # SSCAN returns a small set as one page
+# Pub/sub messages between nodes are numbered, and nodes acknowledge changes of subscriptions.
+GAP_SEMANTICS: Final = 8

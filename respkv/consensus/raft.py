@@ -96,6 +96,7 @@ class Raft:
         self._vouched = 0
         # Followers learn of no commit beyond this index until the caller lifts the limit.
         self.notice_limit = UNLIMITED
+        self.awaiting_followers: set[int] = set()  # those that get a notice of every commit
         self._transfer_to = 0  # the target of a pending leadership transfer
         self._transfer_ticks = 0
         # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
@@ -161,6 +162,13 @@ class Raft:
     def commit_bound(self) -> int:
         """On a leader: the highest index that any member may have committed, and acknowledged."""
         return max(self.commit_index, self._vouched)
+
+    @property
+    def confirmed_leader(self) -> int:
+        """The member that is known to have won the current term, or 0; compare `leader_id`."""
+        if self.role == LEADER:
+            return self.node_id
+        return self._confirmed_leader[1] if self._confirmed_leader[0] == self.term else 0
 
     @property
     def persisted_index(self) -> int:
@@ -1126,6 +1134,8 @@ class Raft:
             self._commit_to(index)
             for progress in self._followers.all:
                 self._notify_first_commit(progress)
+                if progress.peer in self.awaiting_followers:
+                    progress.add_awaited(index)
             if not self._is_voter and self.configuration_is_committed:
                 for progress in self._followers.all:
                     self._notify_awaited(progress)

@@ -435,6 +435,8 @@ class LifeCycle:
         for client in list(node.clients.values()):
             client.close_now()
         yield 0
+        if self.cluster is not None:
+            yield from self.cluster.before_links_close()
 
     def _close_listeners(self) -> None:
         """Accept no further clients."""

@@ -25,6 +25,7 @@ from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
 from respkv.node.acl.conditional import ConditionalCommands
 from respkv.node.backup.service import BackupService
+from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.script_calls import ScriptCalls
@@ -156,6 +157,9 @@ class Node:
             self._drain,
             self.notifications,
         )
+        self.gaps = Gaps(
+            self.clients, self.pubsub, self.tracking, self.notifications, self.call_soon
+        )
         self.users = AccessControl(
             config,
             self.clients,
@@ -190,7 +194,9 @@ class Node:
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
         self.checkpoints = CheckpointScheduler(config, runtime, self.snapshot_managers)
-        runtime.notifier = Notifier(self.pubsub, self._keys_changed)
+        runtime.notifier = Notifier(
+            self.pubsub, self._keys_changed, self.gaps.changes_missed, self.messages_lost
+        )
         runtime.send_messages, runtime.on_end_of_turn = self._send_messages, self._end_turn
 
     @property
@@ -381,6 +387,11 @@ class Node:
             client = client.connection
         writer = client.id if isinstance(client, Session) else 0
         self.tracking.changed(writer, changes)
+
+    def messages_lost(self) -> None:
+        """Close the subscribers of all nodes: a write may commit without its messages."""
+        self.gaps.messages_missed()
+        self.mode.messages_lost()
 
     def _notifies_for(self, key: bytes) -> bool:
         """Return whether this node publishes a key's events. In cluster mode only leaders do."""

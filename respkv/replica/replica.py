@@ -29,7 +29,6 @@ from respkv.log.apply_marks import DIVERGED, PartitionMarks
 from respkv.log.damage import LogDamaged
 from respkv.replica.admission import refusal_of
 from respkv.replica.apply.replay import EntryReplay, parse_entry
-from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
     AWAITED_READ,
@@ -662,13 +661,11 @@ class Replica(ProposalPath):
 
     def _finish_entry(self, entry: Entry, batch: Batch | None, is_replayed: bool) -> None:
         speculation = self.state.end_speculation()
-        outcomes: list[Outcome] | None = None
         if speculation is not None:
             term, index = speculation.term, speculation.index
             if (term, index) != (entry.term, entry.index):
                 raise InvariantViolation(f"{entry} is committed, {term}.{index} has run")
             self._executor.deliver(self, speculation)
-            outcomes = speculation.outcomes
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch is None:
@@ -680,7 +677,7 @@ class Replica(ProposalPath):
         elif batch.origin is not None:
             self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
         elif batch.results is not None:
-            outcomes = self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
+            self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
         else:
             # This node ran the batch, discarded the speculation when the entry was overwritten, and
             # got the entry back from a later leader (Raft paper, figure 8). The replies are gone,
@@ -688,11 +685,6 @@ class Replica(ProposalPath):
             batch.abandon()
         if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
-        # A client gets the notifications of its own changes after the reply.
-        if outcomes is not None:
-            for outcome in outcomes:
-                if outcome.changed:
-                    self.runtime.notifier.keys_changed(outcome.item[0], outcome.changed)
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
@@ -992,6 +984,8 @@ class Replica(ProposalPath):
         self.state.mark_replaced()
         self.keyspaces_replaced += 1
         self.notify_changes(None)
+        if self.watches_changes and (self.applied_index or self.routing.forwards_writes):
+            self.runtime.notifier.changes_missed()
         self.applied_index, self.applied_term = index, term
         self.read_queue.forget_served()
         self._stored.clear()

@@ -29,6 +29,12 @@ class Notifier(Protocol):
         """Deliver a message that a script published to a channel or shard channel."""
         ...
 
+    def changes_missed(self) -> None:
+        """Report that a replica has replaced its state, without reporting each change."""
+
+    def messages_lost(self) -> None:
+        """Report that messages of scripts were discarded, although their entry may commit."""
+
 
 class Runtime(Clock):
     """The services that a node provides to its replicas: time, scheduling, syncs and replies."""

@@ -99,7 +99,9 @@ class SimulatedPeers:
             if number in self.links:  # otherwise the peer is no longer a member
                 self._wires.carry(number, messages)
 
-    def publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+    def publish(
+        self, channel: bytes, message: bytes, recipient: int = 0, is_counted: bool = True
+    ) -> None:
         """Send a pub/sub message to one peer or, by default, to all."""
         for number in self.links:
             if recipient in (0, number):

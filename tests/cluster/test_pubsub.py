@@ -310,6 +310,8 @@ def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: 
     with LocalCluster(tmp_path, "--cluster-peer-queue-bytes", "1mb") as local_cluster:
         sender, paused = local_cluster.nodes[0], local_cluster.nodes[2]
         dropped = int(sender.info("respkv")["publications_dropped"])
+        stalled = paused.raw_client()
+        stalled.call("SUBSCRIBE", "news:none")
         paused.pause()
         with redis.Redis(port=sender.port) as client:
             wait_until(
@@ -327,12 +329,15 @@ def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: 
             sender.call("PUBLISH", "news", "still here")
             assert listener.reply() == [b"message", b"news", b"still here"]
         local_cluster.resume(paused)
-        # Until the queue is empty, new messages may be dropped and old ones may still arrive.
-        with listening(paused, "SUBSCRIBE", "later") as listener:
-            wait_until(
-                lambda: sender.call("PUBLISH", "later", "again") == 0 and is_readable(listener)
-            )
-            assert listener.reply() == [b"message", b"later", b"again"]
+        assert stalled.reply() == "closed"
+        stalled.close()
+
+        def is_received() -> bool:
+            with listening(paused, "SUBSCRIBE", "later") as listener:
+                sender.call("PUBLISH", "later", "again")
+                return bool(listener.reply() == [b"message", b"later", b"again"])
+
+        wait_until(is_received)
         assert int(paused.info("respkv")["publications_received"]) > 0
         assert local_cluster.errors_logged() == []
 

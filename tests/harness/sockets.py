@@ -62,6 +62,11 @@ def _block(world: World, condition: Callable[[], object], seconds: float) -> boo
     return True
 
 
+def let_pass(world: World, seconds: float) -> None:
+    """Let virtual time pass, in a task too."""
+    _block(world, lambda: False, seconds)
+
+
 class VirtualSocket:
     """The methods of a blocking socket that clients use, connected to a simulated node."""
 

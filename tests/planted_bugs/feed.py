@@ -1,8 +1,12 @@
-"""Bugs in the change feed."""
+"""Planted bugs in what notifies clients: the change feed, pub/sub and invalidations."""
 
 from tests.planted_bugs.bug import PlantedBug
 
 _FEED = "tests feed"
+
+GAPS = "tests/node/pubsub/test_gaps.py::"
+COUNTS = "tests/node/replicated/test_subscriber_counts.py::"
+ORDER = "tests/node/pubsub/test_invalidation_order.py::"
 
 BUGS = [
     PlantedBug(
@@ -28,5 +32,64 @@ BUGS = [
         "node/split/leader.py",
         [("self._is_automatic and replica.keyspace.has_feed", "False")],
         test="tests/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
+    ),
+    PlantedBug(
+        "a missing message number goes unnoticed",
+        "node/pubsub/peer_streams.py",
+        [
+            (
+                "            stream.number = number\n            self._on_gap()\n",
+                "            pass\n",
+            )
+        ],
+        test=GAPS + "test_a_link_that_loses_a_message_disconnects_the_subscribers_behind_it",
+    ),
+    PlantedBug(
+        "the subscribers of a failed leader stay connected",
+        "node/replicated/term_changes.py",
+        [("        self._on_gap()\n", "")],
+        test=GAPS + "test_a_failed_leader_disconnects_only_the_subscribers_of_messages",
+    ),
+    PlantedBug(
+        "a restarted leader vouches for its earlier process",
+        "node/replicated/term_changes.py",
+        [("self._restarted.add(node)", "pass")],
+        test=GAPS + "test_a_leader_that_restarts_at_once_has_failed",
+    ),
+    PlantedBug(
+        "a new term does not wait for the previous leader",
+        "node/replicated/term_changes.py",
+        [("WAIT_TICKS_MAX if may_come.issuperset(missing) else 1", "0")],
+        test=GAPS + "test_requested_failovers_and_stops_disconnect_nobody",
+    ),
+    PlantedBug(
+        "a follower fails silently between a write and its message",
+        "node/replicated/peer_relay.py",
+        [("OWES_MESSAGES if self._publishers else 0", "0")],
+        test=GAPS + "test_a_follower_that_fails_between_a_write_and_its_message_is_a_gap",
+    ),
+    PlantedBug(
+        "a snapshot hides keyspace events",
+        "replica/replica.py",
+        [("self.runtime.notifier.changes_missed()", "pass")],
+        test=GAPS + "test_a_snapshot_disconnects_the_clients_that_follow_changes",
+    ),
+    PlantedBug(
+        "a subscription is confirmed before the peers count it",
+        "node/replicated/subscriber_gossip.py",
+        [("client.awaited_report = self._last_number + 1", "pass")],
+        test=COUNTS + "test_a_confirmation_waits_until_all_nodes_count",
+    ),
+    PlantedBug(
+        "invalidations wait for a heartbeat",
+        "node/replicated/peer_relay.py",
+        [("awaiting.add(sender)", "pass")],
+        test=ORDER + "test_a_follower_does_not_wait_for_a_heartbeat",
+    ),
+    PlantedBug(
+        "an expired key is invalidated before the reply",
+        "replica/core/reads.py",
+        [("seen_expired and answered == len(argvs):", "seen_expired:")],
+        test=ORDER + "test_the_invalidation_of_an_expired_key_follows_the_read",
     ),
 ]

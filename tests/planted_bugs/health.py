@@ -30,7 +30,7 @@ BUGS = [
     PlantedBug(
         "isolated node keeps its subscribers",
         "node/cluster/health_monitor.py",
-        [("node.close_soon(client)", "pass")],
+        [("node.gaps.all_missed()", "pass")],
         scenario="isolated-node",
     ),
     PlantedBug(

@@ -117,6 +117,11 @@ class OneVoter(Clock):
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         """Do nothing: there are no subscribers."""
 
+    def changes_missed(self) -> None:
+        """Do nothing: there are no subscribers."""
+
+    messages_lost = changes_missed
+
     def leader_changed(self, leader_id: int, term: int) -> None:
         """Ignore the change of leader."""
 

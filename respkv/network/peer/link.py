@@ -196,6 +196,11 @@ class PeerLink:
         else:
             self.counters.publications_dropped += 1
 
+    def publish_uncounted(self, encoded: bytes) -> None:
+        """Like `publish`, for what nodes tell each other in order with the Pub/Sub messages."""
+        if self._connection is not None:
+            self.publications.add(encoded)
+
     @property
     def open_since_ms(self) -> int:
         """When the connection was opened, in Unix milliseconds; 0 if there is none."""
@@ -279,8 +284,9 @@ class PeerLink:
         self._connection = None
         self.counters.messages_dropped += self.queue.messages
         self.queue.clear()
-        self.counters.publications_sent -= self.publications.messages
-        self.counters.publications_dropped += self.publications.messages
+        unsent = min(self.publications.messages, self.counters.publications_sent)
+        self.counters.publications_sent -= unsent
+        self.counters.publications_dropped += unsent
         self.publications.clear()
         self.queue.bytes_max = DOWN_QUEUE_BYTES_MAX
         if not self._closing and self._down_timer is None:

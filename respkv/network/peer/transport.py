@@ -284,12 +284,17 @@ class PeerNetwork:
         link.send(partition, message)
         self._flush_later(link)
 
-    def publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
+    def publish(
+        self, channel: bytes, message: bytes, recipient: int = 0, is_counted: bool = True
+    ) -> None:
         """Queue a pub/sub message for one peer or, by default, for all, until `flush`."""
         encoded = encode_publication(channel, message)
         for number, link in self.links.items():
             if recipient in (0, number):
-                link.publish(encoded)
+                if is_counted:
+                    link.publish(encoded)
+                else:
+                    link.publish_uncounted(encoded)
                 self._flush_later(link)
 
     def _flush_later(self, link: PeerLink) -> None:

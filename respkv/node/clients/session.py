@@ -36,6 +36,11 @@ class ClientTracking:
         self.prefixes = ClientPrefixes()
         self.commands: dict[bytes, Command] = {}  # read commands, wrapped to track their keys
 
+    @property
+    def hears_own_writes(self) -> bool:
+        """Whether a write of the client may be followed at once by its invalidation."""
+        return not (self.bcast or self.noloop or self.redirect)
+
     def tracks_next_read(self) -> bool:
         """Return whether the keys of the next read are tracked."""
         if self.bcast or (self.optin and not self.caching):
@@ -85,6 +90,8 @@ class Session(Client):
         self.changes_users = False
         # Replicated mode: its last message that the leader has yet to order; see `release_output`.
         self.awaited_message = 0
+        # Likewise, the report with its last change of subscriptions, until all peers have it.
+        self.awaited_report = 0
 
     @property
     def endpoint(self) -> ClientEndpoint:
@@ -179,6 +186,10 @@ class Session(Client):
 
     def release_output(self, message: int) -> None:
         """Send the output that was withheld until the leader had ordered this message."""
+        raise NotImplementedError
+
+    def release_confirmations(self, report: int) -> None:
+        """Send the output that was withheld until the peers had this report of subscriptions."""
         raise NotImplementedError
 
     def append_encoded(self, replies: list[Encoded]) -> None:

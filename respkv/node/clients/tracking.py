@@ -59,6 +59,11 @@ class TrackingTable:
         self._notifications = notifications
         self._broadcasts: dict[bytes, dict[bytes, int]] = {}  # prefix → key → writer's id
 
+    @property
+    def has_listeners(self) -> bool:
+        """Whether a local client waits for invalidations or keyspace events."""
+        return self.tracking_clients > 0 or self._notifications.has_subscribers
+
     def update_watching(self) -> None:
         """Record changes in the local keyspaces only while tracking or notifications need them."""
         events = self._notifications.classes

@@ -76,7 +76,7 @@ from respkv.node.pubsub.broker import Kind, Publisher
 from respkv.node.replicated.broadcast import Broadcaster
 from respkv.node.replicated.cluster_mode import configure_cluster_mode, route_clients
 from respkv.node.replicated.failover import ManualFailover
-from respkv.node.replicated.message_sequencer import CHANNEL_MARK, MessageSequencer, deliver_at_once
+from respkv.node.replicated.peer_relay import PeerRelay
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.split.children import Children
 from respkv.node.split.leader import SplitLeader
@@ -84,7 +84,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.semantics import SETTINGS_SEMANTICS, SPLIT_SEMANTICS
-from respkv.steps import Steps
+from respkv.steps import Steps, Waits
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
@@ -143,7 +143,6 @@ class ClusterCoordinator:
         self._has_network = False
         self._acl_sync: AclSync | None = None  # None until `start`
         self._broadcaster: Broadcaster | None = None  # only in replicated mode
-        self._sequencer: MessageSequencer | None = None  # outlives it, for messages in flight
         if self.membership.is_sharded:
             configure_cluster_mode(node)
         if not node.in_cluster_mode:
@@ -158,6 +157,7 @@ class ClusterCoordinator:
         self.view = view
         self.partitions = Partitions(self.node, view, self.membership.starts, self)
         self.splits = SplitLeader(self.node, self.partitions)
+        self._relay = PeerRelay(self.node, self.partitions, self.membership.starts)
 
     # --- starting ----------------------------------------------------------------------------
 
@@ -251,11 +251,6 @@ class ClusterCoordinator:
     def _member(self, number: int) -> Member:
         return self.membership.at_current_address(self.topology.members[number].member)
 
-    def _publish(self, channel: bytes, message: bytes, recipient: int = 0) -> None:
-        """Send a pub/sub message to one peer or, by default, to all reachable ones."""
-        self.network.publish(channel, message, recipient)
-        self.node.runtime.request_end_of_turn()
-
     @property
     def orders_messages(self) -> bool:
         """Whether the leader orders pub/sub messages, as in replicated mode."""
@@ -265,26 +260,35 @@ class ClusterCoordinator:
         self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
     ) -> None:
         """Send a client's message to the peers."""
-        if self._broadcaster is not None:
-            self._broadcaster.sequencer.publish(channel, message, to_shard, publisher)
-        elif self._has_network:
-            # Nodes leave replicated mode one by one, so such a cluster keeps that mode's format.
-            mark = CHANNEL_MARK if self.partitions.initial_databases else b""
-            self._publish(mark + channel, message)
+        if self._has_network:
+            self._relay.send(channel, message, to_shard, publisher)
 
     def handle_publication(self, channel: bytes, message: bytes) -> None:
         """Deliver a peer's pub/sub message."""
-        if self._sequencer is not None:
-            self._sequencer.receive(channel, message)
-        elif self.partitions.initial_databases:
-            deliver_at_once(self.node.pubsub, channel, message)
-        else:
-            self.node.pubsub.deliver(channel, message)
+        self._relay.receive(channel, message)
 
     def subscription_changed(self, kind: Kind, name: bytes) -> None:
         """In replicated mode, have the peers learn the new number of subscribers."""
         if self._broadcaster is not None:
             self._broadcaster.gossip.note_change(kind, name)
+            self._relay.update_status()
+
+    def await_counts(self, client: Publisher) -> None:
+        if self._broadcaster is not None:
+            self._broadcaster.gossip.withhold_output(client)
+
+    def tracking_changed(self) -> None:
+        if self._broadcaster is not None:
+            self._relay.update_status()
+
+    def expect_message(self, publisher: Publisher) -> None:
+        self._relay.expect_message(publisher)
+
+    def is_expected(self, publisher: Publisher) -> bool:
+        return self._relay.is_expected(publisher)
+
+    def messages_lost(self) -> None:
+        self._relay.messages_lost()
 
     def _introduction(self) -> bytes:
         """Build this node's handshake introduction, and put its addresses into the view."""
@@ -495,6 +499,7 @@ class ClusterCoordinator:
         configure_cluster_mode(node)
         node.replica.end_forwarding()
         broadcaster.stop()
+        self._relay.end_ordering()
         self.view.reclaims_leadership = True
         route_clients(node, self.partitions.start_router())
         logger.info("this node is now in cluster mode")
@@ -555,10 +560,8 @@ class ClusterCoordinator:
         )
         if partitions.router is not None:
             return partitions.router
-        self._broadcaster = Broadcaster(
-            node, partitions, calls, self._publish, self.membership.starts
-        )
-        self._sequencer = self._broadcaster.sequencer
+        self._broadcaster = Broadcaster(node, partitions, calls, self.membership.starts)
+        self._relay.begin_ordering()
         self._failover = ManualFailover(partitions)
         return partitions.replicas[0]
 
@@ -574,6 +577,7 @@ class ClusterCoordinator:
         self._witnesses.tick()
         self._guard.tick()
         check_password(self.node, self.membership, self.topology)
+        self._relay.tick()
         if self._broadcaster is not None:
             self._broadcaster.tick()
             self._failover.tick()
@@ -581,8 +585,6 @@ class ClusterCoordinator:
             check_min_replicas(self.node)
             if not self.topology.on_every_node:
                 self.enter_cluster_mode()
-        elif self._sequencer is not None:
-            self._sequencer.tick()
         if self.early_replacement is not None:
             self._settings_sync.tick()
             self._clocks.tick()
@@ -669,6 +671,11 @@ class ClusterCoordinator:
         is_member = self.topology.number_of(node_id) not in (0, self.view.own_number)
         return is_member and starts > known
 
+    def before_links_close(self) -> Waits:
+        """Send the last pub/sub messages of a node that stops, and tell the peers so."""
+        if self.early_replacement is not None:
+            yield from self._relay.before_stop()
+
     async def close(self) -> None:
         """Close the peer connections."""
         if self._has_network:
@@ -720,6 +727,11 @@ class ClusterCoordinator:
     def adopt(self, replica: Replica) -> None:
         self._witnesses.restore(replica)
         self._adopt(replica)
+
+    def peer_reached(self, number: int) -> None:
+        self._relay.peer_reached(number)
+        if self._broadcaster is not None:
+            self._broadcaster.peer_reached(number)
 
     def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
         """Run a command that a peer broadcasts in replicated mode; cluster mode ignores it."""
@@ -787,14 +799,7 @@ class ClusterCoordinator:
     @property
     def publications(self) -> PublishCounters:
         """The numbers of pub/sub messages sent to peers, received and dropped since startup."""
-        if not self._has_network:
-            return PublishCounters(0, 0, 0)
-        counters = self.network.counters
-        return PublishCounters(
-            counters.publications_sent,
-            counters.publications_received,
-            counters.publications_dropped,
-        )
+        return self._relay.counters if self._has_network else PublishCounters(0, 0, 0)
 
     @property
     def serves_cluster_clients(self) -> bool:

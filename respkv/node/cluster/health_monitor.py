@@ -140,16 +140,11 @@ class HealthMonitor:
         return is_in_minority or len(self._unavailable) == view.partitions
 
     def _evict_clients(self) -> None:
-        """Close subscribers and invalidate caches: this node misses messages and changes.
-
-        A closed connection is the one signal after which every client library subscribes again.
-        """
+        """Close subscribers and tracking clients: this node misses messages and changes."""
         node = self._node
         if node.tracking.readers:
             node.tracking.invalidate_all()
-        for client in list(node.clients.values()):
-            if client.subscriptions is not None:
-                node.close_soon(client)
+        node.gaps.all_missed()
         node.process.on_cut_off()
 
     def _update_alarms(self) -> None:

@@ -32,14 +32,19 @@ def _subscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if session.id not in session.node.clients:
         return Several([])  # the client disconnected before EXEC ran
-    return Several([pubsub.subscribe(session, kind, name) for name in names])
+    confirmations = [pubsub.subscribe(session, kind, name) for name in names]
+    session.node.mode.await_counts(session)
+    return Several(confirmations)
 
 
 def _unsubscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
-    if not names:
-        return Several(pubsub.unsubscribe_all(session, kind))
-    return Several(pubsub.unsubscribe(session, kind, names))
+    if names:
+        confirmations = pubsub.unsubscribe(session, kind, names)
+    else:
+        confirmations = pubsub.unsubscribe_all(session, kind)
+    session.node.mode.await_counts(session)
+    return Several(confirmations)
 
 
 @command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub")

@@ -79,6 +79,7 @@ def _turn_on(session: Connection, options: _TrackingOptions) -> None:
     state = ClientTracking(redirect=options.redirect, bcast=bcast, optin=optin, optout=optout)
     state.noloop = b"NOLOOP" in flags
     session.node.tracking.enable(session, state, options.prefixes)
+    session.node.mode.tracking_changed()
 
 
 def _check_overlaps(before: ClientTracking | None, prefixes: list[bytes]) -> None:

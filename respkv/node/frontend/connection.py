@@ -64,10 +64,12 @@ class Connection(Dispatcher):
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._transport: Any = None
         self._writer: SocketWriter | None = None
-        # Output that waits for the end of all holds, and for the leader to order its message.
-        self._withheld: list[tuple[int, bytes]] = []
+        # Output that waits for the end of all holds, for the leader to order its message, and for
+        # the peers to acknowledge its report of subscriptions.
+        self._withheld: list[tuple[int, int, bytes]] = []
         self._holds = 0  # see `hold_output`
         self._ordered_message = 0  # the client's last message that the leader has ordered
+        self._acknowledged_report = 0
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
         self._streamed = StreamedOutput(node)
         self._streamed_bytes = 0  # sent so far, of the current streamed reply
@@ -306,7 +308,7 @@ class Connection(Dispatcher):
 
     @property
     def is_answered(self) -> bool:
-        is_held = self._holds > 0 or self.awaited_message != 0
+        is_held = self._holds > 0 or self.awaited_message != 0 or self.awaited_report != 0
         return not (is_held or self._streamed.is_pending) and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
@@ -442,18 +444,28 @@ class Connection(Dispatcher):
         if self.awaited_message <= message:
             self.awaited_message = 0
         withheld, count = self._withheld, 0
-        while count < len(withheld) and withheld[count][0] <= self._ordered_message:
+        while (
+            count < len(withheld)
+            and withheld[count][0] <= self._ordered_message
+            and withheld[count][1] <= self._acknowledged_report
+        ):
             count += 1
         if count and not self._holds:
-            data = b"".join([output for _, output in withheld[:count]])
+            data = b"".join([output for _, _, output in withheld[:count]])
             del withheld[:count]
             self._send(data)
             if self.closing:
                 self._close_if_answered()
 
+    def release_confirmations(self, report: int) -> None:
+        self._acknowledged_report = max(self._acknowledged_report, report)
+        if self.awaited_report <= report:
+            self.awaited_report = 0
+        self.release_output(self._ordered_message)
+
     def _write(self, data: bytes) -> None:
-        if self.awaited_message or self._holds:
-            self._withheld.append((self.awaited_message, data))
+        if self.awaited_message or self.awaited_report or self._holds:
+            self._withheld.append((self.awaited_message, self.awaited_report, data))
         else:
             self._send(data)
 
@@ -554,6 +566,8 @@ class Connection(Dispatcher):
 
     def close_unknown(self) -> None:
         """Send the known replies and close, because the next command's outcome is unknown."""
+        if self.node.mode.is_expected(self):
+            self.node.messages_lost()
         if not self._transport.is_closing():
             self.node.stats.unknown_outcomes += 1
             self.close_now()
@@ -581,6 +595,7 @@ class Connection(Dispatcher):
     def close_now(self) -> None:
         self.send_replies()
         self.release_output(self.awaited_message)
+        self.release_confirmations(self.awaited_report)
         self.closing = True
         self.node.end_blocking(self)
         self._transport.close()
@@ -638,7 +653,9 @@ class Connection(Dispatcher):
         """Restore the state of a new connection, for RESET."""
         self.multi.end(self)
         self.node.tracking.disable(self)
-        self.node.pubsub.forget(self)
+        if self.subscriptions is not None:
+            self.node.pubsub.forget(self)
+            self.node.mode.await_counts(self)
         self.node.monitors.forget(self)
         self.no_evict = self.no_touch = False
         self.reads_followers = self.node.reads_followers_by_default

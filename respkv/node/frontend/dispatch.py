@@ -177,6 +177,8 @@ class Dispatcher(Session):
         if self.tracking is not None:
             if self.tracking.caching:
                 return False
+            if len(argvs) > 1 and command.flags & WRITE and self.tracking.hears_own_writes:
+                return False  # each invalidation follows the reply to its write
             command = node.tracking.with_tracking(self, command)
         if self.transaction is not None:
             if not self.multi.queue_run(self, self.transaction, command, argvs, raw):

@@ -216,6 +216,8 @@ class Multi:
             if self.runs_alone and transaction.is_speculative and transaction.writes:
                 self._publish_with_scripts(transaction)
             is_awaited |= self._find_scripts(session, transaction)
+        if self.runs_alone and transaction.writes and _publishes_locally(transaction):
+            self._node.mode.expect_message(session)
         raws = self._raws if transaction.writes else []
         session.transaction = None
         self.end(session)
@@ -309,6 +311,11 @@ def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
 def runs_alone(command: Command) -> bool:
     """Return whether a command may run only while its client has no other command in flight."""
     return command.flags & PUBSUB != 0 or command.name in CHANGES_REPLIES
+
+
+def _publishes_locally(transaction: Transaction) -> bool:
+    names = [argv[0].upper() for _, argv, local in transaction.commands if local]
+    return b"PUBLISH" in names or b"SPUBLISH" in names
 
 
 def _run_indexed_as_user(session: Session, transaction: Transaction) -> None:

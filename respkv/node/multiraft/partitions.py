@@ -67,6 +67,9 @@ class PartitionsOwner(Protocol):
     def enter_cluster_mode(self) -> None:
         """Leave replicated mode."""
 
+    def peer_reached(self, number: int) -> None:
+        """Handle a peer whose link has opened, or that sends again after a silence."""
+
     def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
         """Serve a node RPC that has no handler of its own: a client's command for all nodes."""
 
@@ -570,6 +573,7 @@ class Partitions:
             for replica in self.groups.values():
                 if replica.raft.role == LEADER and not replica.raft.is_member(number):
                     self._announce_to(number, replica)
+            self.owner.peer_reached(number)
             self._runtime.request_end_of_turn()
             self._node.call_soon(self.retry_held)
         else:

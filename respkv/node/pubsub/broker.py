@@ -34,6 +34,13 @@ SHARD: Final = Kind(SHARD_CHANNELS)  # a channel that belongs to a slot
 KINDS: Final = (CHANNEL, PATTERN, SHARD)
 
 
+def may_match_events(kind: Kind, name: bytes) -> bool:
+    """Return whether a subscription may cover a channel of keyspace events."""
+    if kind is PATTERN:
+        return name.startswith((b"_", b"*", b"?", b"[", b"\\"))
+    return kind is CHANNEL and name.startswith(b"__key")
+
+
 class Subscriptions:
     """One client's subscriptions by kind, in the order in which it subscribed."""
 
@@ -63,12 +70,23 @@ class Subscriber(Protocol):
 
 
 class Publisher(Protocol):
-    """The part of a client that keeps its replies back until its messages are ordered."""
+    """The part of a client that keeps its replies back until other nodes have caught up."""
 
     awaited_message: int
+    awaited_report: int
+    is_blocked: bool  # all its commands but the last have been answered
+
+    @property
+    def is_answered(self) -> bool:
+        """Whether every command has been answered."""
+        ...
 
     def release_output(self, message: int) -> None:
         """Send the output that was withheld until the leader had ordered this message."""
+        ...
+
+    def release_confirmations(self, report: int) -> None:
+        """Send the output that was withheld until the peers had this report of subscriptions."""
         ...
 
 
@@ -87,6 +105,21 @@ class Relay(Protocol):
     def subscription_changed(self, kind: Kind, name: bytes) -> None:
         """Note that the number of local subscribers of a channel or pattern has changed."""
 
+    def await_counts(self, client: Publisher) -> None:
+        """Withhold a client's output until the peers count the subscriptions as they are now."""
+
+    def tracking_changed(self) -> None:
+        """Note that a client has turned CLIENT TRACKING on."""
+
+    def expect_message(self, publisher: Publisher) -> None:
+        """Note a transaction that writes, and for which this node publishes when it applies it."""
+
+    def is_expected(self, publisher: Publisher) -> bool:
+        """Return whether such a transaction of this client may be in flight."""
+
+    def messages_lost(self) -> None:
+        """Tell the peers that this node will never send the messages of a write that may commit."""
+
 
 class LocalOnly:
     """The `Relay` of a node without peers."""
@@ -99,6 +132,22 @@ class LocalOnly:
         """Do nothing."""
 
     def subscription_changed(self, kind: Kind, name: bytes) -> None:
+        """Do nothing."""
+
+    def await_counts(self, client: Publisher) -> None:
+        """Do nothing."""
+
+    def tracking_changed(self) -> None:
+        """Do nothing."""
+
+    def expect_message(self, publisher: Publisher) -> None:
+        """Do nothing."""
+
+    def is_expected(self, publisher: Publisher) -> bool:
+        """Return False."""
+        return False
+
+    def messages_lost(self) -> None:
         """Do nothing."""
 
 
@@ -114,6 +163,7 @@ class PubSub:
             kind: {} for kind in KINDS
         }
         self._patterns = PatternIndex()
+        self.event_subscriptions = 0  # the channels and patterns for which `may_match_events`
         self.remote_subscribers = RemoteSubscribers()  # empty except in replicated mode
         self._relay = relay
 
@@ -135,6 +185,7 @@ class PubSub:
                 if kind is PATTERN:
                     self._patterns.add(name)
                 subscribers = self.subscribers[kind][name] = {}
+                self.event_subscriptions += may_match_events(kind, name)
             subscribers[client] = None
             own.names[kind][name] = None
             self._relay().subscription_changed(kind, name)
@@ -237,6 +288,7 @@ class PubSub:
             del subscribers[client]
             if not subscribers:
                 del self.subscribers[kind][name]
+                self.event_subscriptions -= may_match_events(kind, name)
                 if kind is PATTERN:
                     self._patterns.remove(name)
             self._relay().subscription_changed(kind, name)
@@ -264,10 +316,16 @@ class Notifier:
     """Implements `respkv.replica.runtime.Notifier`: reaches tracking clients and subscribers."""
 
     def __init__(
-        self, pubsub: PubSub, keys_changed: Callable[[Client | None, list[Change]], None]
+        self,
+        pubsub: PubSub,
+        keys_changed: Callable[[Client | None, list[Change]], None],
+        changes_missed: Callable[[], None],
+        messages_lost: Callable[[], None],
     ) -> None:
         self._pubsub = pubsub
         self.keys_changed = keys_changed
+        self.changes_missed = changes_missed
+        self.messages_lost = messages_lost
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         """Publish a message on behalf of a script."""

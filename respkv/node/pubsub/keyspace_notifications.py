@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from respkv.keyspace.event_classes import classes_of
-from respkv.node.pubsub.broker import PubSub
+from respkv.node.pubsub.broker import KINDS, PubSub, Subscriptions, may_match_events
 
 
 class Notifications:
@@ -21,6 +21,18 @@ class Notifications:
         by_key_or_event = "K" in letters or "E" in letters
         self.classes = classes_of(letters) if by_key_or_event else 0
         return changed
+
+    @property
+    def has_subscribers(self) -> bool:
+        """Whether a local subscriber may receive events."""
+        return self.classes != 0 and self._pubsub.event_subscriptions > 0
+
+    def may_reach(self, subscriptions: Subscriptions | None) -> bool:
+        """Return whether a client with these subscriptions may receive events."""
+        if subscriptions is None or not self.classes:
+            return False
+        names = subscriptions.names
+        return any(may_match_events(kind, name) for kind in KINDS for name in names[kind])
 
     def notify(self, db: int, event: bytes, key: bytes) -> None:
         """Publish an event on the key's keyspace channel and on the event's keyevent channel."""

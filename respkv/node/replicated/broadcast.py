@@ -17,12 +17,12 @@ from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.pubsub.remote_subscribers import RemoteSubscribers
-from respkv.node.replicated.message_sequencer import MessageSequencer
 from respkv.node.replicated.pause_barrier import PauseBarrier, confirm_as_leader
 from respkv.node.replicated.remote_session import RemoteSession
-from respkv.node.replicated.subscriber_gossip import SubscriberGossip
+from respkv.node.replicated.subscriber_gossip import Report, SubscriberGossip
 from respkv.replica.apply.transaction import execute
 from respkv.scripts.cache import is_evalsha
+from respkv.semantics import GAP_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -35,6 +35,8 @@ WITH_PIN: Final = b"WITH-PIN"  # option: return a pinned script in an array; 0.2
 PAUSED_NODES: Final = b"PAUSED-NODES"
 STATE: Final = b"STATE"
 SUBSCRIBERS: Final = b"SUBSCRIBERS"
+SUBSCRIBERS_TO_ACKNOWLEDGE: Final = b"SUBSCRIBERS-TO-ACKNOWLEDGE"
+SUBSCRIBERS_RECEIVED: Final = b"SUBSCRIBERS-RECEIVED"
 SUBSCRIBERS_WANTED: Final = b"SUBSCRIBERS-WANTED"
 
 NOT_PAUSED: Final = (
@@ -120,15 +122,8 @@ SENT_TO_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
 class Broadcaster:
     """Broadcasts CLIENT, SCRIPT and FUNCTION commands, and merges the replies."""
 
-    def __init__(
-        self,
-        node: Node,
-        partitions: Partitions,
-        calls: NodeRpc,
-        publish: Callable[[bytes, bytes, int], None],
-        starts: int,
-    ) -> None:
-        """`publish` sends a pub/sub message to peers; `starts` is this node's start count."""
+    def __init__(self, node: Node, partitions: Partitions, calls: NodeRpc, starts: int) -> None:
+        """`starts` is this node's start count."""
         self._node = node
         self._view = partitions.view
         self._partitions = partitions
@@ -139,14 +134,13 @@ class Broadcaster:
         self._reachable: set[int] = set()
         self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
         self.gossip = SubscriberGossip(
-            node.pubsub, self._view.reachable_peers, node.call_soon, self._send_subscribers, starts
+            node.pubsub, self._linked_peers, node.call_soon, self._send_subscribers, starts
         )
-        self.sequencer = MessageSequencer(node, self._view, partitions.replicas[0], publish, starts)
 
     def stop(self) -> None:
-        """Leave commands and new messages to cluster mode."""
+        """Leave commands and subscriptions to cluster mode."""
         self._node.pubsub.remote_subscribers = RemoteSubscribers()
-        self.sequencer.send_unordered()
+        self.gossip.await_only([])
         self._partitions.release_held()
 
     # --- commands of clients -----------------------------------------------------------------
@@ -256,8 +250,10 @@ class Broadcaster:
             source = self._node.scripts.source_of(argv[1])
             is_pinned = source is not None and self._node.scripts.is_pinned(source)
             answered([source] if is_pinned and argv[2:] == [WITH_PIN] else source)
-        elif name == SUBSCRIBERS:
-            self.gossip.receive(node, int(argv[1]), argv[2] == b"1", argv[3:])
+        elif name in (SUBSCRIBERS, SUBSCRIBERS_TO_ACKNOWLEDGE):
+            self._handle_subscribers(node, argv)
+        elif name == SUBSCRIBERS_RECEIVED:
+            self.gossip.acknowledged(node, int(argv[1]))
         elif name == SUBSCRIBERS_WANTED:
             self.gossip.send_all(node)
         elif name == PAUSED_NODES:
@@ -295,17 +291,43 @@ class Broadcaster:
     def tick(self) -> None:
         """Drop unreachable peers' subscriber counts, and send STATE to the peers that are due."""
         self._ticks += 1
-        self.sequencer.tick()
         reachable = set(self._view.reachable_peers())
         for node in self._reachable - reachable:
             self.gossip.forget(node)
         for node in reachable if self._ticks % STATE_TICKS == 0 else reachable - self._reachable:
             self._send_state(node)
         self._reachable = reachable
+        self._await_reachable()
+        self.gossip.tick()
 
-    def _send_subscribers(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
-        argv = [SUBSCRIBERS, b"%d" % sequence, b"%d" % is_reset, *fields]
+    def peer_reached(self, node: int) -> None:
+        """Exchange the subscriber counts with a peer that may have missed or discarded some."""
+        self._await_reachable()
+        self.gossip.send_all(node)
+        if not self.gossip.has_counts(node):
+            self._calls.notify(node, [SUBSCRIBERS_WANTED])
+
+    def _await_reachable(self) -> None:
+        acknowledge = self._view.semantics >= GAP_SEMANTICS
+        self.gossip.await_only(self._view.reachable_peers() if acknowledge else [])
+
+    def _linked_peers(self) -> list[int]:
+        """A frozen node gets the reports too, and reads them before its clients' later commands."""
+        return [*self._view.reachable_peers(), *sorted(self._partitions.detector.silent)]
+
+    def _send_subscribers(self, node: int, report: Report) -> None:
+        name = SUBSCRIBERS_TO_ACKNOWLEDGE if report.is_awaited else SUBSCRIBERS
+        argv = [name, b"%d" % report.sequence, b"%d" % report.is_reset, *report.fields]
         self._calls.notify(node, argv)
+
+    def _handle_subscribers(self, node: int, argv: Argv) -> None:
+        had_counts = self.gossip.has_counts(node)
+        self.gossip.receive(node, int(argv[1]), argv[2] == b"1", argv[3:])
+        if self.gossip.has_counts(node):
+            if argv[0] == SUBSCRIBERS_TO_ACKNOWLEDGE:
+                self._calls.notify(node, [SUBSCRIBERS_RECEIVED, argv[1]])
+        elif had_counts:
+            self._calls.notify(node, [SUBSCRIBERS_WANTED])
 
     def _send_state(self, node: int) -> None:
         left_ms, everything = self._node.pause.remaining()

@@ -14,7 +14,9 @@ from respkv.cluster.view import ClusterView
 from respkv.consensus.raft import LEADER
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Publisher, PubSub
+from respkv.node.pubsub.peer_streams import START_SHIFT
 from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
+from respkv.node.replicated.term_changes import TermChanges
 from respkv.replica.replica import Replica
 from respkv.semantics import SESSION_SEMANTICS
 
@@ -43,6 +45,7 @@ class MessageSequencer:
         view: ClusterView,
         replica: Replica,
         send: Callable[[bytes, bytes, int], None],
+        terms: TermChanges,
         starts: int,
     ) -> None:
         """`send` takes a channel, a message, and a node or 0 for all peers."""
@@ -51,8 +54,12 @@ class MessageSequencer:
         self._view = view
         self._raft = replica.raft
         self._send = send
-        self._inbox = MessageInbox(node.pubsub, replica)
-        self._number = starts << 40  # above every number of earlier processes
+        self._state = replica.state
+        self._terms = terms
+        self.inbox = MessageInbox(node.pubsub, replica, terms, node.gaps.messages_missed)
+        self.reported_term = 0  # this node has sent all messages of the terms before it
+        self._completing = (0, 0)  # the next such term, and this node's last message before it
+        self._number = starts << START_SHIFT  # above every number of earlier processes
         self._pending: deque[tuple[PubSubMessage, Publisher | None]] = deque()
         self._pending_bytes = 0
         self._pending_bytes_max: int = node.config["cluster-peer-queue-bytes"]
@@ -63,13 +70,18 @@ class MessageSequencer:
         self._is_prompt = False  # whether the last tick came in time
         self._accepted: dict[int, int] = {}  # as the leader: the last number of each origin
 
+    @property
+    def has_pending(self) -> bool:
+        """Whether a message of this node has yet to be ordered."""
+        return len(self._pending) > 0
+
     def publish(
         self, channel: bytes, text: bytes, to_shard: bool, publisher: Publisher | None
     ) -> None:
         """Publish a message on all nodes; the publisher's output waits until it is ordered."""
         if self._view.semantics < SESSION_SEMANTICS:
             self._send((SHARD_MARK if to_shard else CHANNEL_MARK) + channel, text, 0)
-            self._inbox.deliver(channel, text, to_shard)
+            self.inbox.deliver(channel, text, to_shard)
             return
         self._number += 1
         message = PubSubMessage(self._view.own_number, self._number, to_shard, channel, text)
@@ -87,14 +99,16 @@ class MessageSequencer:
         else:
             self._request(message)
 
-    def receive(self, prefixed: bytes, text: bytes) -> None:
-        """Handle a message from a peer."""
+    def receive(self, sender: int, prefixed: bytes, text: bytes) -> None:
+        """Handle a message from a peer. `sender` is 0 if the message has no number."""
         kind = prefixed[:1]
         if kind in (CHANNEL_MARK, SHARD_MARK):
-            self._inbox.deliver(prefixed[1:], text, kind == SHARD_MARK)
+            self.inbox.deliver(prefixed[1:], text, kind == SHARD_MARK)
             return
         _, to_shard, origin, number, term, last = _PREFIX.unpack_from(prefixed)
         message = PubSubMessage(origin, number, to_shard, prefixed[_PREFIX.size :], text)
+        if kind == ORDERED:
+            self._terms.note_leader(term, sender)
         if kind == REQUEST:
             accepted = self._accepted.get(origin, 0)
             # After a gap the origin sends all its pending messages again.
@@ -105,20 +119,24 @@ class MessageSequencer:
             if self._leads():
                 self._order(message)  # which shows the origin that there is a leader again
             else:
-                self._inbox.add_unordered(message)
+                self.inbox.add_unordered(message)
         elif origin != self._view.own_number:
-            self._inbox.add(term, last, message)
+            self.inbox.add(term, last, message)
         elif term >= self._raft.term:  # otherwise the next leader gets it
             self._waited_ticks = 0
             while self._pending and self._pending[0][0].number <= number:
-                self._inbox.add(term, last, self._pop_pending())
+                self.inbox.add(term, last, self._pop_pending())
 
     def tick(self) -> None:
         """Send pending messages again, or give up on the leader."""
         timeout_ms: int = self._config["cluster-election-timeout-ms"]
         now_ms = self._clock.monotonic_ms()
         self._is_prompt, self._stalled_at_ms = now_ms < self._stalled_at_ms, now_ms + timeout_ms
-        self._inbox.tick()
+        if self._raft.confirmed_leader:
+            self._terms.note_leader(self._raft.term, self._raft.confirmed_leader)
+        self._terms.tick()
+        self.inbox.tick()
+        self._complete_terms()
         self._follow_leader()
         if self._leads():
             self._waited_ticks = 0
@@ -129,6 +147,14 @@ class MessageSequencer:
                 self.send_unordered()
             elif self._waited_ticks % RESEND_TICKS == 0:
                 self._submit_pending()
+
+    def _complete_terms(self) -> None:
+        """Raise `reported_term`. A former leader may have yet to publish for its last scripts."""
+        wave, term = self._state.wave, self._raft.term
+        if term > self._completing[0] and not (wave and wave[0].term < term):
+            self._completing = term, self._number
+        if not self._pending or self._pending[0][0].number > self._completing[1]:
+            self.reported_term = self._completing[0]
 
     def _leads(self) -> bool:
         """Return whether this node orders messages. After a stall it first reads its peers' news."""
@@ -167,15 +193,16 @@ class MessageSequencer:
 
     def _order(self, message: PubSubMessage) -> None:
         index = self._raft.commit_bound
+        self._terms.note_leader(self._raft.term, self._view.own_number)
         self._transmit(ORDERED, message, index, 0)
-        self._inbox.add(self._raft.term, index, message)
+        self.inbox.add(self._raft.term, index, message)
 
     def send_unordered(self) -> None:
         """Send the pending messages to all nodes, without waiting for a leader."""
         while self._pending:
             message = self._pop_pending()
             self._transmit(UNORDERED, message, 0, 0)
-            self._inbox.add_unordered(message)
+            self.inbox.add_unordered(message)
 
     def _transmit(self, kind: bytes, message: PubSubMessage, last: int, recipient: int) -> None:
         prefix = _PREFIX.pack(

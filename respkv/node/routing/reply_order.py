@@ -34,6 +34,11 @@ class PartitionClient(Client):
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
 
+    @property
+    def is_tracking(self) -> bool:
+        """Whether the connection has turned CLIENT TRACKING on."""
+        return self.connection.is_tracking
+
     def reply(self, reply: Reply) -> None:
         """Buffer a reply until all earlier ones are sent; after an unknown outcome, drop it."""
         if self.is_broken:

@@ -57,7 +57,7 @@ class ReplicaBase(LogClient):
         self.peers = peers
         self.raft = raft
         self.keyspace = keyspace
-        self.state = KeyspaceState(raft)
+        self.state = KeyspaceState(raft, runtime)
         self.routing = Routing()
         self.applied_index, self.applied_term = applied
         self.replay_ms = 0  # the time that the entries after the saved state have taken to run

@@ -297,42 +297,43 @@ class Executor:
         replica.reply_all(client, [refusal_of(argv, replica.refusals.busy) for argv in argvs])
 
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
-        """Send the replies and Pub/Sub messages of a speculation that is now committed."""
+        """Send the messages, replies and invalidations of a speculation that is now committed."""
         notifier = self._runtime.notifier
         speculation.release()
         for outcome in speculation.outcomes:
-            client, _, _, _, kind, _ = outcome.item
+            client = outcome.item[0]
             for channel, message, to_shard in outcome.messages:
                 notifier.publish(channel, message, to_shard)
                 replica.log_writer.touch(replica)  # a follower's commit notice has waited for this
-            if client is None:
-                continue
-            if kind == LOCAL:
-                self.run_items(replica, [outcome.item])
-                continue
-            if kind in (LOGGED, COMPOSED):
-                client.written_index = speculation.index
-            replies = outcome.replies
-            if replies and type(replies[0]) is DeferredReply:  # a transaction has one reply
-                replies = [replies[0].finish()]
-            if replies:
-                self._blocked.finish_reblocking(client, replies[0])
-                replica.reply_all(client, replies)
-            if outcome.blocked is not None:
-                self._blocked.block(replica, client, *outcome.blocked)
-            if kind == AWAITED_READ:
-                replica.release_barrier(client)
+            if client is not None:
+                self._answer(replica, client, outcome, speculation.index)
+            if outcome.changed:
+                notifier.keys_changed(client, outcome.changed)
+
+    def _answer(self, replica: ReplicaBase, client: Client, outcome: Outcome, index: int) -> None:
+        kind = outcome.item[4]
+        if kind == LOCAL:
+            self.run_items(replica, [outcome.item])
+            return
+        if kind in (LOGGED, COMPOSED):
+            client.written_index = index
+        replies = outcome.replies
+        if replies and type(replies[0]) is DeferredReply:  # a transaction has one reply
+            replies = [replies[0].finish()]
+        if replies:
+            self._blocked.finish_reblocking(client, replies[0])
+            replica.reply_all(client, replies)
+        if outcome.blocked is not None:
+            self._blocked.block(replica, client, *outcome.blocked)
+        if kind == AWAITED_READ:
+            replica.release_barrier(client)
 
     def deliver_forwarded(
         self, replica: ReplicaBase, batch: Batch, origin: Origin, index: int
-    ) -> list[Outcome]:
-        """Answer the clients of a forwarded batch with the results of its just replayed entry.
-
-        Return the changes of each item, if the leader has reported them.
-        """
-        outcomes: list[Outcome] = []
+    ) -> None:
+        """Answer the clients of a forwarded batch with the results of its just replayed entry."""
         if batch.is_abandoned:  # its remaining items no longer match the results
-            return outcomes
+            return
         results = Results(origin.results)
         items = batch.items
         replayed = replica.keyspace.local.changed
@@ -349,9 +350,7 @@ class Executor:
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:
-                if results.has_changes:
-                    outcomes.append(Outcome(item))
-                    outcomes[-1].changed = results.pop_changes(item)
+                changes = results.pop_changes(item) if results.has_changes else None
                 replies, blocked = results.pop(item)
                 if client is not None:
                     client.written_index = index
@@ -362,11 +361,12 @@ class Executor:
                         replica.reply_all(client, replies)
                     if kind == AWAITED_READ:
                         replica.release_barrier(client)
+                if changes:
+                    self._runtime.notifier.keys_changed(client, changes)
             else:
                 break  # the rest is in a later entry
             done += 1
         del items[:done]
-        return outcomes
 
 
 def may_run_ahead(batch: Batch) -> bool:

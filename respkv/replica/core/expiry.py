@@ -67,15 +67,16 @@ class Expirer:
         if self._log_named(replica, named) or needs_sweep:
             self.sweep_serial = replica.proposals.current.serial
 
-    def remove_seen(self, replica: ReplicaBase) -> None:
-        """Log the removal of `LocalState.seen_expired`, if this replica can get an entry."""
+    def remove_seen(self, replica: ReplicaBase) -> bool:
+        """Log the removal of `LocalState.seen_expired`; return False if that gets no entry now."""
         if self._seen_serial > replica.proposals.done_serial:
-            return
+            return False
         seen = replica.keyspace.local.seen_expired
         may_log = replica.leads or (replica.routing.forwards_writes and replica.follows)
         if may_log and not replica.keyspace.node.is_paused and self._log_named(replica, seen):
             self._seen_serial = replica.proposals.current.serial
         seen.clear()
+        return self._seen_serial > replica.proposals.done_serial
 
     def announce(self, replica: ReplicaBase) -> None:
         """Have followers apply new removals now: their clients wait for the events too."""

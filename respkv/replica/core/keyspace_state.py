@@ -6,6 +6,7 @@ from respkv.consensus.raft import UNLIMITED, Raft
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Speculation
+from respkv.replica.runtime import Runtime
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
 SPECULATIVE: Final = (
@@ -24,7 +25,7 @@ class KeyspaceState:
     earlier one in the list above, except by `mark_rebuildable` and `mark_replaced`.
     """
 
-    def __init__(self, raft: Raft) -> None:
+    def __init__(self, raft: Raft, runtime: Runtime) -> None:
         self.value = COMMITTED
         # The batches that have run as the entries after the last applied one, oldest first. Only the
         # last may still be executing. They outlast SPECULATIVE if the state is lost.
@@ -34,6 +35,7 @@ class KeyspaceState:
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
         self.reads_without_quorum = False
         self._raft = raft
+        self._runtime = runtime
 
     @property
     def speculation(self) -> Speculation | None:
@@ -49,6 +51,11 @@ class KeyspaceState:
     def needs_snapshot(self) -> bool:
         """Whether the local files cannot rebuild the keyspace, as far as is known."""
         return self.value >= DAMAGED
+
+    @property
+    def has_withheld_messages(self) -> bool:
+        """Whether scripts of the wave have published, which subscribers hear of at the commit."""
+        return any([len(outcome.messages) > 0 for each in self.wave for outcome in each.outcomes])
 
     def update_reads(self, serves_alone: bool) -> None:
         """Recompute `reads_without_quorum`. Every transition clears it until the next call."""
@@ -83,7 +90,7 @@ class KeyspaceState:
 
     def mark_lost(self) -> None:
         """Discard the keyspace and its wave, of which some entry may never be applied."""
-        self.wave = []
+        self._discard_wave()
         self._lose(LOST)
 
     def mark_damaged(self, damage: LogDamaged) -> None:
@@ -106,9 +113,15 @@ class KeyspaceState:
 
     def mark_replaced(self) -> None:
         """Any state becomes COMMITTED, with a keyspace that was rebuilt or received."""
-        self.wave, self.damage = [], None
+        self._discard_wave()
+        self.damage = None
         self._raft.may_campaign = True
         self._enter(COMMITTED)
+
+    def _discard_wave(self) -> None:
+        if self.has_withheld_messages:
+            self._runtime.notifier.messages_lost()
+        self.wave = []
 
     def _lose(self, value: int) -> None:
         self._raft.may_campaign = False

@@ -119,15 +119,24 @@ class ReadPath(ReplicaBase):
             ends = None
         answered = len(replies)
         if in_lease and not (answered == len(argvs) and self._use_lease()):
+            keyspace.local.seen_expired.clear()  # the reads find those keys again
             return 0
         if answered:
             stats.record(handler, argvs, answered, began, client, ends, replies)
             self.reply_all(client, replies)
         if keyspace.local.changed:
             self.notify_changes(client)
-        if keyspace.local.seen_expired:
-            self._expirer.remove_seen(self)
+        if keyspace.local.seen_expired and answered == len(argvs):
+            self._remove_seen(client)
         return answered
+
+    def _remove_seen(self, client: Client) -> None:
+        """Log the removal of what a client's reads have found expired, behind those reads.
+
+        As in Redis, the invalidation then follows their replies, and precedes the next ones.
+        """
+        if self._expirer.remove_seen(self) and client.is_tracking:
+            self.answer_after_batch(client)
 
     def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
         """Answer from the locally applied state, which may be stale; expiry follows log time."""
@@ -241,6 +250,8 @@ class ReadPath(ReplicaBase):
         if awaited:
             client.barriers += 1
         self.join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
+        if self.keyspace.local.seen_expired:
+            self._remove_seen(client)
 
     def _read_now(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool

@@ -6,8 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, LocalOnly, PubSub, Subscriptions
-from respkv.node.replicated.subscriber_gossip import SubscriberGossip
-from respkv.wire.run import Argv
+from respkv.node.replicated.subscriber_gossip import Report, SubscriberGossip
 
 NODES = (1, 2, 3)
 NAMES = (b"a", b"b", b"a*", b"*", b"x" * 40_000)
@@ -45,9 +44,9 @@ class Nodes:
         self.pubsub[node] = PubSub(lambda: relay)
         self.clients[node] = [Client(), Client()]
 
-        def send(other: int, number: int, is_full: bool, argv: Argv) -> None:
+        def send(other: int, report: Report) -> None:
             if self.rng.random() >= self.lost:
-                self.news[other].receive(node, number, is_full, argv)
+                self.news[other].receive(node, report.sequence, report.is_reset, report.fields)
 
         self.news[node] = SubscriberGossip(
             self.pubsub[node],

@@ -8,6 +8,7 @@ import pytest
 
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
+from tests.node.pubsub.listener import Listener
 
 PUBLISH = "redis.call('PUBLISH', 'news', ARGV[1])"
 
@@ -23,7 +24,11 @@ def received(group: SimulatedReplicatedCluster, client: Client) -> list[bytes]:
     """Return the messages that a subscriber has got after a second."""
     group.advance(1)
     client.send("PING")
-    return [message[2] for message in iter(client.reply, [b"pong", b""])]
+    messages = []
+    while (reply := client.reply()) != [b"pong", b""]:
+        assert reply != "closed"
+        messages.append(reply[2])
+    return messages
 
 
 def numbers(count: int) -> list[bytes]:
@@ -158,11 +163,11 @@ def test_a_frozen_follower_delays_nobody_and_keeps_the_order(
 
 
 @pytest.mark.parametrize("fault", ["pause", "kill"])
-def test_messages_survive_the_leader_once_and_in_order(
+def test_publishers_survive_the_leader_and_repeat_no_message(
     group: SimulatedReplicatedCluster, fault: str
 ) -> None:
     leader, followers = group.leader(), group.followers()
-    subscribers = [subscriber(node) for node in followers]
+    listeners = [Listener(node) for node in followers]
     pool = [node.raw_client() for node in followers]
     group.delay(leader, followers[0], 0.2)  # one node gets the first message, its origin too late
     pool[0].send("PUBLISH", "news", "0")
@@ -174,18 +179,23 @@ def test_messages_survive_the_leader_once_and_in_order(
         pool[number % 2].call("PUBLISH", "news", message)
     assert time.monotonic() - began < 2
     leader.resume()
-    assert [received(group, each) for each in subscribers] == [numbers(10)] * 2
+    group.advance(2)
+    for each in listeners:
+        messages = each.poll()
+        assert messages == numbers(len(messages) if each.is_closed else 10)
 
 
 def test_a_leader_that_was_frozen_does_not_order_messages_on_its_own(
     group: SimulatedReplicatedCluster,
 ) -> None:
     leader, followers = group.leader(), group.followers()
-    listener, late = subscriber(followers[0]), leader.raw_client()
+    late = leader.raw_client()
     late.call("PING")
     leader.pause()
     late.send("PUBLISH", "news", "1")
     assert followers[1].call("SET", "elected", "1") == b"OK"
+    group.advance(1)
+    listener = subscriber(followers[0])
     followers[1].call("PUBLISH", "news", "0")
     assert listener.reply()[2] == b"0"
     leader.resume()
