@@ -43,6 +43,7 @@ MODULES = {
         *("indexed_set", "list", "list_block", "memory_estimate", "set"),
         *("stream", "stream_node", "values", "zset", "zset_index"),
     ),
+    "keyspace/watch/": ("recent_changes", "table"),
     "log/": ("durable_end", "entry_index", "file_io", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),
     "network/peer/": ("fault_hook", "link", "protocol", "publish_queue", "send_queue", "transport"),
@@ -67,7 +68,7 @@ MODULES = {
     ),
     "replica/apply/": (
         *("effects_log", "forwarded_results", "poison_entries", "replay", "speculation"),
-        "transaction",
+        *("transaction", "watch"),
     ),
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),

@@ -9,7 +9,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from librt.vecs import vec
-from mypy_extensions import u64
+from mypy_extensions import i64, u64
 
 from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.errors import LogTimeBehind
@@ -28,7 +28,7 @@ from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.context import CommandContext
-from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, count_keys, counter_of
+from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, counter_of, crc_of, crcs_of
 from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
@@ -48,7 +48,10 @@ from respkv.keyspace.types.memory_estimate import (
     KEYSPACE_BYTES,
 )
 from respkv.keyspace.types.values import Container, Unloaded, Value, copy_value
+from respkv.keyspace.watch.recent_changes import CHANGES_KEPT, UNCHANGED, UNKNOWN, RecentChanges
+from respkv.keyspace.watch.table import WATCHED_KEY_BYTES, WatchedKey, WatchTable
 from respkv.semantics import (
+    EXACT_WATCH_SEMANTICS,
     FLUSH_PER_KEY_SEMANTICS,
     KEY_ORIGIN_SEMANTICS,
     PROMPT_EXPIRY_SEMANTICS,
@@ -100,12 +103,14 @@ class Keyspace:
         # The modification counters that a replay could not reproduce, because a value is lost.
         self.unknown_counters: CounterSet = set()
         self._with_origins: list[Database] = []  # until the end of the entry
+        self.watch_table: WatchTable = WatchTable()
         # Equal on all replicas:
         self.split: SplitState = SplitState()
         self.databases: Databases = Databases(databases, self.backing)
         self.now_ms: int = 0  # log time
         self.clock_offset_ms: int = 0
         self.counters: vec[u64] = vec[u64]([0] * COUNTERS)
+        self.recent_changes: RecentChanges = RecentChanges()
         self.blocked: BlockedCalls = BlockedCalls()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
@@ -138,6 +143,8 @@ class Keyspace:
         self.context.index = index
         self.context.may_block = True
         self.context.is_replayed = False
+        if semantics < EXACT_WATCH_SEMANTICS:
+            self.recent_changes.clear()
         if self.blocked.by_id or self.blocked.answered:
             self.blocked.begin_entry(term)
         if self.database.unpacked_lately:  # bounds them also where no node runs, as in replay
@@ -192,10 +199,11 @@ class Keyspace:
         self._cached: dict[bytes, CachedKey] = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
         self._misplaced: dict[bytes, None] = database.misplaced
+        self._watched_keys: dict[bytes, WatchedKey] = self.watch_table.keys_of(db)
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
-        # The key that changed last, and its counter: the next command often changes it too.
+        # The key that changed last, and its CRC: the next command often changes it too.
         self._changed_key: bytes = b""
-        self._changed_counter: int = self.counter_number(b"")
+        self._changed_crc: i64 = self._counter_seed
 
     def rng(self) -> SeededRng:
         """Return a random number generator for the current command; call it once per command.
@@ -795,6 +803,10 @@ class Keyspace:
                 total += BUCKET_BYTES * database.deadlines.buckets()
         return total
 
+    def watch_bytes(self) -> int:
+        """Return the memory that serves WATCH. It is no data, so `used_bytes` omits it."""
+        return self.recent_changes.memory_bytes() + WATCHED_KEY_BYTES * self.watch_table.size()
+
     def track_accesses(self, accesses: AccessTracker | None) -> None:
         """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
         self.local.accesses = accesses
@@ -902,11 +914,43 @@ class Keyspace:
         Raises:
             LogTimeBehind: not applying, and the key has expired only by the leader's clock.
         """
-        db, key, counter, deadline_ms = watched
+        db, key, _, deadline_ms = watched
         if db != self.db_index:
             self.select(db)
         self.holds(key)  # under semantics 3 this may count the change of an expired key
-        return 0 <= deadline_ms < self.now_ms or self.counter(db, key) != counter
+        return 0 <= deadline_ms < self.now_ms or self._search(watched, CHANGES_KEPT) != UNCHANGED
+
+    def is_doubtful(self, watched: Watched) -> bool:
+        """Return whether `has_changed` may differ from its first run, after a replay met a loss.
+
+        Such a replay makes more or fewer changes, so the recent changes begin elsewhere.
+        """
+        db, key, counter, _ = watched
+        return counter_of(db, key) in self.unknown_counters or (
+            counter >= 0
+            and self.context.semantics >= EXACT_WATCH_SEMANTICS
+            and self._search(watched, CHANGES_KEPT // 2) == UNKNOWN
+        )
+
+    def _search(self, watched: Watched, depth: int) -> int:
+        db, key, counter, _ = watched
+        crc = crc_of(db, key)
+        increments = int(self.counters[crc & COUNTER_MASK]) - counter
+        return self.recent_changes.search(db, crc, increments, depth)
+
+    def renew(self, watches: list[Watched], is_ahead: bool) -> None:
+        """Give the latest committed counter to each watched key that is known to be unchanged.
+
+        `is_ahead`: the keyspace has the changes of a wave.
+        """
+        for position, (db, key, counter, deadline_ms) in enumerate(watches):
+            latest = self.watch_table.latest_counter(db, key, counter, self.counters, is_ahead)
+            if latest != counter:
+                watches[position] = db, key, latest, deadline_ms
+
+    def begin_wave(self) -> None:
+        """Note that the following changes may never be committed."""
+        self.watch_table.begin_wave(self.counters)
 
     def load_counters(self, counters: list[int]) -> None:
         """Replace `counters`. mypyc 2.5 leaks a `vec` that interpreted code assigns."""
@@ -919,23 +963,55 @@ class Keyspace:
     def _count_change(self, key: bytes) -> None:
         if key != self._changed_key:
             self._changed_key = key
-            self._changed_counter = _crc32(key, self._counter_seed) & COUNTER_MASK
-        self.counters[self._changed_counter] += 1
+            self._changed_crc = _crc32(key, self._counter_seed)
+        self._count_crc(self._changed_crc)
+        if self._watched_keys and key in self._watched_keys:
+            del self._watched_keys[key]
         if self.touched is not None:
             self.touched.add(key)
         if self.watches_writes and not self.is_feed(key):
             self.imports.note_client_write(key)
 
+    def _count_crc(self, crc: i64) -> None:
+        self.counters[crc & COUNTER_MASK] += 1
+        if self.context.semantics >= EXACT_WATCH_SEMANTICS:
+            self.recent_changes.add(crc)
+
     def _count_keys_of(self, *dbs: int) -> None:
         """Bump the counters of all keys of these databases, under each of the database numbers."""
-        count = sum([self.databases[db].size() for db in dbs])
-        if self.context.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
-            self.counters = vec[u64]([counter + 1 for counter in self.counters])
-            return
+        databases = [self.databases[db] for db in dbs]
         for db in dbs:
-            keys = self.databases[db].copy_keys()
-            if len(keys) < self.databases[db].size():  # a name is lost
+            watched = self.watch_table.keys_of(db)
+            for key in [key for key in watched if self._may_exist(databases, key)]:
+                del watched[key]
+        count = sum([database.size() for database in databases])
+        if self.context.semantics < FLUSH_PER_KEY_SEMANTICS or count > COUNTED_SINGLY:
+            self._count_any_key_of(dbs)
+            return
+        for database in databases:
+            keys = database.copy_keys()
+            if len(keys) < database.size():  # a name is lost
                 self.unknown_counters.update(range(COUNTERS))
             if self.context.semantics >= WATCH_EXPIRY_SEMANTICS:
-                keys = self.databases[db].unexpired(keys, self.now_ms)
-            count_keys(self.counters, keys, dbs)
+                keys = database.unexpired(keys, self.now_ms)
+            for db in dbs:
+                for crc in crcs_of(db, keys):
+                    self._count_crc(crc)
+
+    def _count_any_key_of(self, dbs: tuple[int, ...]) -> None:
+        increments = 1
+        if self.context.semantics >= EXACT_WATCH_SEMANTICS:
+            increments = len(dbs)
+            for db in dbs:
+                self.recent_changes.add_database(db)
+        self.counters = vec[u64]([int(counter) + increments for counter in self.counters])
+
+    def _may_exist(self, databases: list[Database], key: bytes) -> bool:
+        """Return whether a flush or swap of these databases changes a key, as far as WATCH goes."""
+        counts_expired = self.context.semantics < WATCH_EXPIRY_SEMANTICS
+        for database in databases:
+            if database.contains(key) and (
+                counts_expired or not database.has_expired(key, self.now_ms)
+            ):
+                return True
+        return False

@@ -19,6 +19,7 @@ A chunk is one kind byte and a body, little endian throughout:
     settings   G  see `cluster_wide/settings.py`; omitted if no option was ever shared
     indexes    X  see `cluster_wide/indexes.py`; omitted if no index was ever created
     split      P  see `halves.py`; omitted if the partition took part in no split
+    changes    V  see `watch/recent_changes.py`; omitted before semantics 8
     shared     T  the next string that is referenced more than once; see `strings/packed.py`
     long       L  db u32, key length u32, key, the blocks of a string that was changed in
                   place; see `strings/shared.py`

@@ -87,6 +87,7 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
         child.split.voters = voters
         child.feed, child.has_feed = feed, keyspace.has_feed
         child.requests = keyspace.requests.copy()
+        keyspace.watch_table.move_to(child.watch_table, halves.first_upper_slot)
         child.use_backing(halves.upper.backing, halves.upper.database)
     for call in list(keyspace.blocked.by_id.values()):
         if slot_of(call.keys[0]) >= halves.first_upper_slot:

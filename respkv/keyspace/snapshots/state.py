@@ -267,5 +267,10 @@ SECTIONS: Final = (
     _versioned(b"G", lambda keyspace: keyspace.settings),
     _versioned(b"X", lambda keyspace: keyspace.indexes),
     Section(b"P", _dump_split, lambda keyspace, chunk: keyspace.split.load(chunk)),
+    Section(
+        b"V",
+        lambda keyspace: keyspace.recent_changes.dump(),
+        lambda keyspace, chunk: keyspace.recent_changes.load(chunk),
+    ),
 )
 _SECTION_OF_TAG: Final = {section.tag: section for section in SECTIONS}

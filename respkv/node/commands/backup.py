@@ -169,7 +169,7 @@ class StatusRequest:
             time_ms = clock.now_ms() if clock.is_usable() else replica.keyspace.now_ms
             answered = partial(self._answered, replica, time_ms)
             reader = InternalClient(0, answered, partial(answered, None))
-            replica.submit_watch(reader, [], [b""])
+            replica.submit_empty_read(reader)
 
     def _answered(self, replica: Replica, time_ms: int, reply: Reply) -> None:
         if reply == OK:

@@ -7,6 +7,7 @@ connection; Redis caches connections for ten seconds.
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from hiredis import ReplyError
@@ -28,6 +29,7 @@ from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.routing.router import RETRY_SECONDS, ClusterRouter
 from respkv.replica.apply.transaction import Transaction
+from respkv.replica.apply.watch import WatchList
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
@@ -133,6 +135,7 @@ class MigrationTask:
         self._session = session
         self._replica = replica
         self._options = options
+        self._watches = WatchList()  # of the dumped keys
         self._answer: asyncio.Future[Any] | None = None
 
     def _answered(self, reply: Reply) -> None:
@@ -151,6 +154,8 @@ class MigrationTask:
         except OutcomeUnknown:
             session.close_unknown()
             return
+        finally:
+            self._watches.release()
         if not session.closing:
             session.node.router.answer(session, reply)
             session.resume()
@@ -176,9 +181,10 @@ class MigrationTask:
 
     async def _read(self, keys: list[bytes]) -> list[DumpedKey]:
         client = await self._route()
+        command = TABLE[b"DUMP"].with_handler(partial(dump_keys, self._watches))
         self._replica.begin_input()
         dumped_keys: list[DumpedKey] = await self._await_reply(
-            lambda: self._replica.submit_read(client, DUMP_KEYS, [[b"DUMP", *keys]])
+            lambda: self._replica.submit_read(client, command, [[b"DUMP", *keys]])
         )
         return dumped_keys
 
@@ -336,7 +342,7 @@ class OutcomeUnknown(Exception):
     """A transaction that may or may not have run."""
 
 
-def dump_keys(keyspace: Keyspace, argv: Argv) -> Any:
+def dump_keys(watches: WatchList, keyspace: Keyspace, argv: Argv) -> Any:
     """Dump the existing keys among argv[1:], with their TTLs and WATCH states."""
     dumped_keys: list[DumpedKey] = []
     for key in dict.fromkeys(argv[1:]):
@@ -345,11 +351,9 @@ def dump_keys(keyspace: Keyspace, argv: Argv) -> Any:
             payload = safe_payload_of(value)
             deadline_ms = keyspace.deadline(key)
             ttl_ms = 0 if deadline_ms is None else max(deadline_ms - keyspace.context.leader_ms, 1)
-            dumped_keys.append((key, payload, ttl_ms, keyspace.watched(keyspace.db_index, key)))
+            watched = watches.record(keyspace, keyspace.db_index, key)
+            dumped_keys.append((key, payload, ttl_ms, watched))
     return dumped_keys
-
-
-DUMP_KEYS: Final = TABLE[b"DUMP"].with_handler(dump_keys)
 
 
 def _port(value: bytes) -> int:

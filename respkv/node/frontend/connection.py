@@ -610,7 +610,7 @@ class Connection(Dispatcher):
         return -1 if connected is None else int(connected.fileno())
 
     def watched_keys(self) -> set[tuple[int, bytes]]:
-        return {(watched[0], watched[1]) for watched in self.multi.watches}
+        return set(self.multi.watches.positions)
 
     def input_bytes(self) -> int:
         return self._parser.buffered_bytes + self._backlog.size

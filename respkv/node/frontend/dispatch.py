@@ -390,7 +390,7 @@ class Dispatcher(Session):
         elif runs_alone(command) and not node.router.is_idle(self):
             self._wait_until_answered(command, argv)
         elif name == b"WATCH":
-            node.router.submit_watch(self, self.multi.watches, argv)
+            self.multi.watch(self, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
             self._retry_soon(command, argv)
         elif (

@@ -31,6 +31,7 @@ from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
+from respkv.replica.apply.watch import WatchList
 from respkv.replica.batch import select_in_transaction
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts
@@ -59,12 +60,13 @@ class Multi:
     """
 
     def __init__(self, node: Node) -> None:
-        self.watches: list[Watched] = []
+        self.watches = WatchList()
         self.is_broken = False  # a command was refused, so EXEC discards the transaction
         self.runs_alone = False  # a queued command satisfies `runs_alone`
         # False while the user's current permissions are known to allow every queued command.
         self.needs_recheck = False
         self._node = node
+        self._has_watched = False  # a WATCH was submitted for `watches`, and may be in flight
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
         self._selects = False  # a queued command is SELECT
         self._reads = False  # a queued data command is not a write
@@ -85,9 +87,22 @@ class Multi:
         self.is_broken = self.runs_alone = False
         self.unwatch()
 
+    def watch(self, session: Session, argv: Argv) -> None:
+        """Submit WATCH."""
+        self._has_watched = True
+        self._node.router.submit_watch(session, self.watches, argv)
+
     def unwatch(self) -> None:
         """Drop the watched keys. A WATCH in flight fills the old list, which nothing reads."""
-        self.watches = []
+        watches = self._take_watches()
+        if watches is not None:
+            watches.release()
+
+    def _take_watches(self) -> WatchList | None:
+        if not self._has_watched:
+            return None
+        watches, self.watches, self._has_watched = self.watches, WatchList(), False
+        return watches
 
     def queue_run(
         self,
@@ -195,7 +210,8 @@ class Multi:
             busy = self._node.script_control.busy_error() if router.is_idle(session) else None
             router.answer(session, CommandError(ABORTED) if busy is None else Discarded(busy.text))
             return
-        transaction.watches = self.watches
+        if self._has_watched:
+            transaction.watches = self.watches.states
         if self.needs_recheck and session.permissions is not None:
             self._refuse_queued(session, transaction)
         if router.holds_exec(session, transaction, argv):
@@ -220,8 +236,11 @@ class Multi:
             self._node.mode.expect_message(session)
         raws = self._raws if transaction.writes else []
         session.transaction = None
+        watches = self._take_watches()
         self.end(session)
         router.submit_transaction(session, transaction, raws, argv, self._selects)
+        if watches is not None:  # only now, as the replica looks them up in its table
+            watches.release()
         if self._selects or is_awaited:
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))

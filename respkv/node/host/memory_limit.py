@@ -338,12 +338,12 @@ def _largest_value_bytes(replicas: list[Replica]) -> int:
 
 
 def unevictable_bytes(replicas: list[Replica]) -> int:
-    """Return the memory of the index, the pinned values and the search indexes."""
+    """Return the memory of the index, the pinned values, search indexes and recent changes."""
     used = 0
     for replica in replicas:
         keyspace = replica.keyspace
         used += sum(
             [each.index_bytes() + each.pinned_bytes() for each in keyspace.databases.values()]
         )
-        used += keyspace.local.index_memory.used_bytes
+        used += keyspace.local.index_memory.used_bytes + keyspace.recent_changes.memory_bytes()
     return used

@@ -24,7 +24,7 @@ def route_clients(node: Node, router: ClusterRouter) -> None:
     node.router = router
     for each in connections:
         if each.id in node.clients:
-            router.adopt(each, each.multi.watches)
+            router.adopt(each, each.multi.watches.states)
         if each.transaction is not None:
-            each.multi.is_broken |= not fits_one_slot(each.transaction, each.multi.watches)
+            each.multi.is_broken |= not fits_one_slot(each.transaction, each.multi.watches.states)
     node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))

@@ -55,7 +55,7 @@ def confirm_as_leader(node: Node, done: Callable[[bool], None]) -> None:
     def confirm_leadership(are_applied: bool) -> None:
         """Confirm leadership with a linearizable read: another node may already lead."""
         if are_applied:
-            replica.submit_watch(InternalClient(0, answered, lambda: done(False)), [], [b""])
+            replica.submit_empty_read(InternalClient(0, answered, lambda: done(False)))
         else:
             done(False)
 

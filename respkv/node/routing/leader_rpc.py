@@ -238,7 +238,7 @@ class LeaderRpc:
         client = InternalClient(0, answered, lost)
         if not request.payload:
             # A ReadIndex request: once this empty read is served, the applied index is high enough.
-            replica.submit_watch(client, [], [b""])
+            replica.submit_empty_read(client)
             return
         ((argvs, raw),) = RequestParser().feed(request.payload)
         if argvs[0][0] == CHANGE:

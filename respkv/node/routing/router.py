@@ -41,6 +41,7 @@ from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
+from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
@@ -123,7 +124,7 @@ class ClusterRouter:
         """Queue a run of a command that only reads."""
         self._submit(connection, command, argvs, b"", logged=False)
 
-    def submit_watch(self, connection: Session, watches: list[Watched], argv: Argv) -> None:
+    def submit_watch(self, connection: Session, watches: WatchList, argv: Argv) -> None:
         """Submit WATCH; a later EXEC waits until `watches` holds its keys."""
         slots = {slot_of(key) for key in argv[1:]}
         if len(slots) > 1:
@@ -137,8 +138,8 @@ class ClusterRouter:
                 self._reject(connection, refusal)
             return
         reply_order = self._reply_order(connection)
-        if reply_order.watches is not watches:
-            reply_order.watches, reply_order.watched_slots = watches, set()
+        if reply_order.watches is not watches.states:
+            reply_order.watches, reply_order.watched_slots = watches.states, set()
         reply_order.watched_slots.add(slot)  # the slot is known now, the keys only after the read
         replica.submit_watch(self._expecting(connection, reply_order, replica), watches, argv)
 

@@ -19,7 +19,6 @@ from respkv.errors import (
     ScriptTooSlow,
 )
 from respkv.keyspace.command_stats import CommandStats
-from respkv.keyspace.counters import counter_of
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.apply.client_handlers import Publication
@@ -227,7 +226,7 @@ class Transaction:
     def _has_unknown_outcome(self, keyspace: Keyspace) -> bool:
         """Return whether a replay cannot tell if the watched keys had changed."""
         return keyspace.context.is_replayed and any(
-            [counter_of(db, key) in keyspace.unknown_counters for db, key, _, _ in self.watches]
+            [keyspace.is_doubtful(watched) for watched in self.watches]
         )
 
     def _spread_loss(self, keyspace: Keyspace) -> Reply:
@@ -352,25 +351,3 @@ def checked(handler: Handler, principal: Principal, keyspace: Keyspace) -> Handl
         handler.principal = principal
         return handler
     return principal.checking(handler)
-
-
-class Watch:
-    """WATCH: a linearizable read that records each key's version in the client's watch list."""
-
-    def __init__(self, watches: list[Watched], db: int) -> None:
-        self._watches = watches
-        self._db = db
-        self._added: list[Watched] = []
-
-    def run(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
-        """Watch the keys in argv[1:]."""
-        for key in argv[1:]:
-            keyspace.holds(key)  # raises LogTimeBehind if log time must advance to decide expiry
-        if self._added:  # by a speculative run, on a state that was discarded
-            self._watches[:] = [each for each in self._watches if each not in self._added]
-            self._added = []
-        for key in argv[1:]:
-            if not any(db == self._db and key == known for db, known, *_ in self._watches):
-                self._added.append(keyspace.watched(self._db, key))
-                self._watches.append(self._added[-1])
-        return "OK"

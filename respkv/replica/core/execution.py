@@ -156,6 +156,7 @@ class Executor:
         if batch.origin is not None and not batch.is_announced:
             announce_run(replica, batch, batch.origin)
         if not replica.is_ahead:
+            replica.keyspace.begin_wave()
             if self.libraries_before_run.version != replica.keyspace.libraries.version:
                 self.libraries_before_run = replica.keyspace.libraries.copy()
             if self.settings_before_run.version != replica.keyspace.settings.version:

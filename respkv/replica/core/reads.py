@@ -16,9 +16,9 @@ from respkv.errors import (
     ScriptTooSlow,
     TryAgain,
 )
-from respkv.keyspace.keyspace import Watched
 from respkv.replica.admission import refusal_of
-from respkv.replica.apply.transaction import Watch, checked, execute
+from respkv.replica.apply.transaction import checked, execute
+from respkv.replica.apply.watch import Watch, WatchList
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase, ReplicaParts
@@ -165,9 +165,13 @@ class ReadPath(ReplicaBase):
         except RecordDamaged:
             return DataDamaged()
 
-    def submit_watch(self, client: Client, watches: list[Watched], argv: Argv) -> None:
+    def submit_watch(self, client: Client, watches: WatchList, argv: Argv) -> None:
         """Answer WATCH; later commands of the client wait until `watches` has its keys."""
         self._submit_read(client, Watch(watches, client.db).run, [argv], awaited=True)
+
+    def submit_empty_read(self, client: Client) -> None:
+        """Answer OK once this replica has applied every write that was acknowledged before."""
+        self.submit_watch(client, WatchList(), [b""])
 
     def answer(self, client: Client, reply: Reply) -> None:
         """Send a reply that is already known, after those to the client's earlier commands."""

@@ -126,6 +126,8 @@ class WritePath(ReadPath):
 
         With empty `raws` and no scripts, the transaction writes nothing and runs as one read.
         """
+        if transaction.watches and not self.state.is_lost:
+            self.keyspace.renew(transaction.watches, self.is_ahead)
         if not raws and not transaction.is_speculative:
             self._submit_read(client, transaction, [argv])
             return
