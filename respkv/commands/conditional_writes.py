@@ -72,4 +72,6 @@ def msetex(keyspace: Keyspace, argv: Argv) -> int:
         return 0
     for key, value in zip(keys, argv[3:end:2], strict=True):
         store_string(keyspace, key, value, deadline_ms, options.keepttl)
+        if deadline_ms is not None and deadline_ms < keyspace.now_ms:
+            keyspace.abort_watchers(key)  # unlike SET, also if the key was absent
     return 1

@@ -952,6 +952,11 @@ class Keyspace:
         """Note that the following changes may never be committed."""
         self.watch_table.begin_wave(self.counters)
 
+    def abort_watchers(self, key: bytes) -> None:
+        """Make WATCH see a change of `key`, where Redis stores a value that no client can read."""
+        if self.context.semantics >= EXACT_WATCH_SEMANTICS:
+            self._count_change(key)
+
     def load_counters(self, counters: list[int]) -> None:
         """Replace `counters`. mypyc 2.5 leaks a `vec` that interpreted code assigns."""
         self.counters = vec[u64](counters)

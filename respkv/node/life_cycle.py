@@ -116,7 +116,7 @@ class LifeCycle:
         self._damage_watch = DamageWatch(node)
         self._apply_watch = ApplyWatch(node)
         # Until the directory is loaded, an empty placeholder replica serves the connections. It
-        # never leads and never writes a file, and it answers LOADING in request order.
+        # never leads and never writes a file, so it would never answer a read or a write.
         self._install_wal(Wal(fs, directory, environment.segment_bytes))
         raft = Raft(1, [1], 0, 0, 0, 0, [], runtime.rng)
         keyspace = Keyspace(config["databases"], storage.new_backing(0))

@@ -16,8 +16,6 @@ from tests.harness.client import BytesClient
 
 # These replies depend on timing; PEXPIRETIME covers the same state.
 TIMED = (b"TTL", b"PTTL")
-# In respkv these commands touch every watched key, in Redis only the existing ones.
-EVERY_KEY = (b"FLUSHDB", b"SWAPDB")
 
 names = st.sampled_from(["a", "b"])
 calls = commands.filter(lambda argv: argv[0] not in TIMED)
@@ -39,8 +37,6 @@ class TwoConnections(RuleBasedStateMachine):
             self._pairs[name] = [server.connect(resp) for server in (reference, served)]
             for connection in self._pairs[name]:
                 self._open.callback(connection.close)
-        self._watching: set[str] = set()
-        self._in_transaction: set[str] = set()
 
     def _send(self, name: str, argv: Argv) -> None:
         expected, reply = [connection.call(argv) for connection in self._pairs[name]]
@@ -48,46 +44,29 @@ class TwoConnections(RuleBasedStateMachine):
 
     @rule(name=names, argv=calls)
     def command(self, name: str, argv: Argv) -> None:
-        if argv[0] in EVERY_KEY and self._watching:
-            return
         self._send(name, argv)
 
     @rule(name=names)
     def multi(self, name: str) -> None:
         self._send(name, [b"MULTI"])
-        self._in_transaction.add(name)
 
     @rule(name=names, how=st.sampled_from([b"EXEC", b"EXEC", b"EXEC", b"DISCARD", b"RESET"]))
     def end(self, name: str, how: bytes) -> None:
         self._send(name, [how])
-        if name in self._in_transaction or how == b"RESET":
-            self._watching.discard(name)
-        self._in_transaction.discard(name)
         if how == b"RESET" and name == "b":
             self._send(name, [b"HELLO", b"3", b"SETNAME", b"not valid"])
 
     @rule(name=names, watched=st.lists(keys, min_size=1, max_size=2))
     def watch(self, name: str, watched: list[bytes]) -> None:
-        if name not in self._in_transaction:
-            self._watching.add(name)
         self._send(name, [b"WATCH", *watched])
 
     @rule(name=names)
     def unwatch(self, name: str) -> None:
         self._send(name, [b"UNWATCH"])
-        if name not in self._in_transaction:
-            self._watching.discard(name)
 
     @rule(name=names, argv=refused)
     def refused_command(self, name: str, argv: Argv) -> None:
         self._send(name, argv)
-        if argv[0] == b"MULTI":
-            self._in_transaction.add(name)
-        elif argv[0] == b"WATCH" and name not in self._in_transaction:
-            self._watching.add(name)
-        elif argv[0] == b"EXEC":
-            self._in_transaction.discard(name)
-            self._watching.discard(name)
 
     def teardown(self) -> None:
         self._open.close()

@@ -238,6 +238,8 @@ def _populate(session: Connection, argv: Argv) -> None:
     refusal = b""
     if count is None or size is None or count < 0 or size < 0:
         refusal = b"ERR value is out of range, must be positive"
+    elif session.node.loading:
+        refusal = session.node.readiness.loading_error
     elif isinstance(session.node.router, ClusterRouter):
         refusal = b"ERR DEBUG POPULATE is not supported in cluster mode"
     if refusal:

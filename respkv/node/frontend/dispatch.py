@@ -32,6 +32,7 @@ from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
 from respkv.node.frontend import once
+from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
@@ -347,6 +348,8 @@ class Dispatcher(Session):
             self._run_on_connection(command, argv)
         elif sent is not argv:
             once.submit(node, self, command, sent)
+        elif node.loading:  # such as OBJECT HELP
+            node.router.answer(self, run_without_data(node, command.handler, argv))
         else:
             self._submit(command, argv)
         if not self._is_deferred:

@@ -25,6 +25,7 @@ from respkv.errors import CommandError, CrossSlot, Discarded
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
+from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
@@ -88,7 +89,10 @@ class Multi:
         self.unwatch()
 
     def watch(self, session: Session, argv: Argv) -> None:
-        """Submit WATCH."""
+        """Submit WATCH. While the node loads, it has no state of the keys to compare with."""
+        if self._node.loading:
+            self._node.router.answer(session, CommandError(self._node.readiness.loading_error))
+            return
         self._has_watched = True
         self._node.router.submit_watch(session, self.watches, argv)
 
@@ -238,12 +242,20 @@ class Multi:
         session.transaction = None
         watches = self._take_watches()
         self.end(session)
-        router.submit_transaction(session, transaction, raws, argv, self._selects)
+        if self._node.loading and router.is_idle(session):
+            router.answer(session, self._run_while_loading(transaction, argv))
+        else:
+            router.submit_transaction(session, transaction, raws, argv, self._selects)
         if watches is not None:  # only now, as the replica looks them up in its table
             watches.release()
         if self._selects or is_awaited:
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))
+
+    def _run_while_loading(self, transaction: Transaction, argv: Argv) -> Reply:
+        if transaction.ticket is not None:  # its record is part of the data
+            return Discarded(self._node.readiness.loading_error)
+        return run_without_data(self._node, transaction, argv)
 
     def _count_if_cross_slot(self, transaction: Transaction) -> None:
         if not fits_one_slot(transaction, transaction.watches):

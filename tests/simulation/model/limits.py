@@ -4,10 +4,11 @@ import sys
 
 from respkv.cluster import topology
 from respkv.consensus import raft
-from respkv.keyspace import lazyfree
+from respkv.keyspace import keyspace, lazyfree
 from respkv.keyspace.cache import value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.keyspace.snapshots import unsaved
+from respkv.keyspace.watch import recent_changes
 from respkv.node.split import leader
 from respkv.replica.apply import poison_entries
 from respkv.replica.core import execution, writes
@@ -25,6 +26,7 @@ SPLIT_KEYS = leader.STEP_KEYS
 PAGES_SEMANTICS = checkpointer.PAGES_SEMANTICS
 RETRY_TICKS = poison_entries.RETRY_TICKS
 REPLAY_MS = threshold.REPLAY_MS
+CHANGES_KEPT = recent_changes.CHANGES_KEPT
 
 
 class Limits:
@@ -41,6 +43,7 @@ class Limits:
         self.split_keys = SPLIT_KEYS
         self.retry_ticks = RETRY_TICKS
         self.replay_ms = REPLAY_MS
+        self.changes_kept = CHANGES_KEPT
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
     def apply(self) -> None:
@@ -55,6 +58,8 @@ class Limits:
             vars(module)["PAGES_SEMANTICS"] = PAGES_SEMANTICS if self.saves_pages else sys.maxsize
         vars(poison_entries)["RETRY_TICKS"] = self.retry_ticks
         vars(threshold)["REPLAY_MS"] = self.replay_ms
+        for module in (keyspace, recent_changes):
+            vars(module)["CHANGES_KEPT"] = self.changes_kept
         vars(leader)["STEP_KEYS"] = self.split_keys
         vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

@@ -1,0 +1,1 @@
+"""WATCH: EXEC is nil exactly when a watched key was touched."""
