@@ -89,8 +89,8 @@ def _describe(replica: Replica, port: int) -> str:
     option += f" --port {port}" if port not in (0, 6379) else ""
     return (
         f"The process has crashed {poison.marks[CRASHES]} times in entry {poison.halted_before} of "
-        f"partition {partition}: {poison.commands}. A client may have been told that this "
-        "succeeded, so the node keeps trying. Give it more memory, or more time to start. To "
+        f"partition {partition}: {poison.commands}. A client may have received a success "
+        "reply, so the node keeps trying. Give it more memory, or more time to start. To "
         "discard these commands instead, run on its host: "
         f"respkv skip-entry {poison.halted_before}{option}"
     )

@@ -70,6 +70,7 @@ def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target
 def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: str) -> NoReturn:
     # These imports would nearly double the start of the other mode, which runs far more often.
     import respkv.commands  # noqa: F401 - registers the value types
+    from respkv.keyspace.rdb.versions import is_valkey
     from respkv.keyspace.snapshots.rdb_writer import REDIS, VALKEY, RdbWriter
     from respkv.replica.snapshots.saved_states import loading_state
 
@@ -90,9 +91,10 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
                 if not writer.reduced_streams:  # or only Redis' format holds all of the data
                     break
             writer.finish()
+        reader = "Valkey 9.1" if is_valkey(writer.version) else "Redis 8.8"
         for db, key in writer.ambiguous_keys:
             print(
-                f"the RDB file needs Redis 8.8 or later, because of the stream {key[:100]!r} in "
+                f"the RDB file needs {reader} or later, because of the stream {key[:100]!r} in "
                 f"database {db}; for another server, use respkv export --for",
                 file=sys.stderr,
                 flush=True,

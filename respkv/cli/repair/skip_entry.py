@@ -25,7 +25,7 @@ def skip_entry(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="respkv skip-entry",
         description="Discard a log entry that crashes every node which applies it, even if a client "
-        "was told that its commands succeeded. The alarm entry_stuck names the entry.",
+        "has received a success reply for it. The alarm entry_stuck names the entry.",
         parents=[common.shared_options()],
     )
     parser.add_argument("index", type=int, metavar="INDEX", help="the entry's index in the log")
