@@ -82,8 +82,9 @@ VALUES = {
         "XREADGROUP GROUP g alice COUNT 2 STREAMS k >\nXREADGROUP GROUP g bob STREAMS k >\n"
         "XCLAIM k g bob 0 2-1 TIME 1700000000000 RETRYCOUNT 7\nXACK k g 1-1\nXDEL k 2-1"
     ),
+    # No payload with a value of 16,378 bytes suits all servers: see tests/migration/boundaries.
     "stream with large values": "".join(
-        f"XADD k {n}-1 a {'x' * size}\n" for n, size in enumerate((63, 64, 4_095, 4_096, 16_377, 16_378, 16_379, 70_000), 1)
+        f"XADD k {n}-1 a {'x' * size}\n" for n, size in enumerate((63, 64, 4_095, 4_096, 16_377, 16_379, 70_000), 1)
     ).strip(),
     "list of 20000": "RPUSH k " + " ".join(f"{n}" for n in range(20_000)),
 }  # fmt: skip
