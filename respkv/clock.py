@@ -1,5 +1,6 @@
 """Injectable clock and random number generator, so that a log replays identically everywhere."""
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
@@ -18,6 +19,10 @@ class Clock:
     def now_ms(self) -> int:
         """Return wall-clock time in Unix milliseconds; it may jump either way."""
         raise NotImplementedError
+
+    def now_us(self) -> int:
+        """Like `now_ms`, in microseconds."""
+        return 1000 * self.now_ms()
 
     def monotonic_ms(self) -> int:
         """Return monotonic time in milliseconds, from an arbitrary origin."""
@@ -51,6 +56,26 @@ class TimeSlice:
     def is_over(self) -> bool:
         """Return whether the work must pause."""
         return self.used_ms() >= self._length_ms
+
+
+class RisingClock:
+    """A partition's log time in microseconds, for TIME. Each reading is above the one before."""
+
+    def __init__(self) -> None:
+        self.source: Callable[[], int] | None = None  # the live time, or 0 if that is unknown
+        self._last_us = 0
+
+    def read_us(self, command_ms: int, is_in_entry: bool) -> int:
+        """Return the time of a command. In an entry it has the millisecond that expiry uses."""
+        now_us = max(0 if self.source is None else self.source(), 1000 * command_ms)
+        if is_in_entry:
+            now_us = min(now_us, 1000 * command_ms + 999)
+        self._last_us = max(now_us, self._last_us + 1)
+        return self._last_us
+
+    def begin_term(self, log_ms: int) -> None:
+        """Go past the readings of earlier leaders, whose last entry has ended at `log_ms`."""
+        self._last_us = max(self._last_us, 1000 * (log_ms + 2))  # they may spill into the next one
 
 
 class Rng(Protocol):

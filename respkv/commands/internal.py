@@ -114,6 +114,17 @@ def clock(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
+@command(name="RESPKV.LOGTIME", arity=2, flags=WRITE | INTERNAL, group="internal")
+def log_time(keyspace: Keyspace, argv: Argv) -> str:
+    """Set the log time of the next commands, in an entry during whose scripts time has passed.
+
+    Such an entry begins with this command, and its last one has the entry's own time.
+    """
+    keyspace.now_ms = keyspace.context.leader_ms = int(argv[1])
+    keyspace.context.position -= 1  # it takes none: the leader adds the first one afterwards
+    return OK
+
+
 @command(name="RESPKV.LIBRARIES", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def libraries(keyspace: Keyspace, argv: Argv) -> str:
     """Apply a change to the function libraries. Arguments: version, operation, its operands.

@@ -135,6 +135,8 @@ class Keyspace:
     def begin_entry(self, term: int, index: int, time_ms: int, semantics: int = SEMANTICS) -> None:
         """Start applying the log entry (term, index); log time never goes back."""
         self.end_entry()
+        if term != self.context.term:
+            self.local.clock.begin_term(self.now_ms)
         self.context.semantics = semantics
         self.now_ms = max(self.now_ms, time_ms)
         self.context.leader_ms = self.now_ms
@@ -215,7 +217,8 @@ class Keyspace:
         if context.applying:
             return SeededRng(seed_of(context.term, context.index, context.position))
         context.read_picks += 1
-        return SeededRng(seed_of(context.term, context.index, -context.read_picks))
+        seed = seed_of(context.term, context.index, -context.read_picks)
+        return SeededRng(seed ^ self.local.read_seed)
 
     # --- keys of the selected database -------------------------------------------------------
 
@@ -508,6 +511,14 @@ class Keyspace:
     def to_unix_ms(self, log_ms: int) -> int:
         """Return a log time as the Unix time that clients see, within 64 bits."""
         return shifted_ms(log_ms, self.clock_offset_ms)
+
+    def time_reply(self) -> list[bytes]:
+        """Return the reply of TIME for the running command: Unix seconds and microseconds."""
+        context = self.context
+        is_in_entry = context.applying or context.effects is not None
+        log_us = self.local.clock.read_us(context.leader_ms, is_in_entry)
+        unix_us = 1000 * self.to_unix_ms(log_us // 1000) + log_us % 1000
+        return [b"%d" % (unix_us // 1_000_000), b"%d" % (unix_us % 1_000_000)]
 
     def to_log_ms(self, unix_ms: int) -> int:
         """Return a client's Unix time as log time; a deadline may exceed 63 bits then."""

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from respkv.clock import RisingClock
 from respkv.errors import NotAllowedInScript
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.command_stats import CommandStats
@@ -126,6 +127,8 @@ class LocalState:
 
     def __init__(self) -> None:
         self.stats: KeyStats = KeyStats()
+        self.clock: RisingClock = RisingClock()
+        self.read_seed: int = 0  # differs between nodes, or their reads would draw the same numbers
         self.evicted_bytes: int = 0  # never reset: `MemoryGuard` follows its growth
         self.index_memory: IndexMemory = IndexMemory()
         self.flushed_index: int = 0  # of the last entry that emptied a database

@@ -50,6 +50,14 @@ class ClusterTime:
             return wall_ms
         return agreed_ms
 
+    def to_us(self, now_ms: int) -> int:
+        """Add the wall clock's microseconds to a Unix time that has just been read."""
+        return max(1000 * now_ms, min(self._clock.now_us(), 1000 * now_ms + 999))
+
+    def now_us(self) -> int:
+        """Like `now_ms`, in microseconds."""
+        return self.to_us(self.now_ms())
+
     def estimate_ms(self, known_past_ms: int) -> int:
         """Return the Unix time to use for estimating how long a partition's log has been idle.
 

@@ -35,7 +35,7 @@ class Engine:
         self._grown: list[LuaState] = []  # idle, and in need of garbage collection
         self._scripts: dict[bytes, Script] = {}  # by source
         self._scripts_bytes = 0
-        self._states_made = 0
+        self._next_seed = 0
 
     def script(self, source: bytes) -> Script:
         """Return a script ready to run.
@@ -124,6 +124,13 @@ class Engine:
             self._release_state(state)
         return functions
 
+    def seed(self, seed: int) -> None:
+        """Let `math.random` begin another sequence than that of a new Redis server."""
+        for state in self._idle + self._grown:
+            state.seed(seed)
+            seed += 1
+        self._next_seed = seed
+
     def memory_bytes(self) -> int:
         """Return the memory used by all idle Lua states."""
         return sum([state.memory_bytes() for state in self._idle + self._grown])
@@ -132,9 +139,9 @@ class Engine:
         if self._idle or self._grown:
             return self._idle.pop() if self._idle else self._grown.pop()
         state = LuaState()
-        if self._states_made:
-            state.seed(self._states_made)  # else it would repeat the first state's random numbers
-        self._states_made += 1
+        if self._next_seed:
+            state.seed(self._next_seed)  # else it would repeat the first state's random numbers
+        self._next_seed += 1
         return state
 
     def _release_state(self, state: LuaState) -> None:

@@ -121,6 +121,7 @@ class Caller:
         self._growth_refusal = growth_refusal
         self._checked = (WRITE if read_only else 0) | (DENYOOM if growth_refusal else 0)
         self._wrote = False
+        self._time: list[bytes] | None = None
         self._on_read = keyspace.context.on_script_read
         self._on_call = keyspace.node.on_script_call
         self._user = keyspace.context.user
@@ -165,6 +166,11 @@ class Caller:
         self._check_semantics(command, argv)
         if flags & MAY_REPLICATE and self._read_only:
             raise CommandError(READ_ONLY)
+        if command.name == b"TIME":
+            keyspace.node.command_stats.call(command.display_name)
+            if self._time is None:  # as in Redis 7.2, time stands still within a script
+                self._time = keyspace.time_reply()
+            return self._time
         local = _LOCAL.get(command.name)
         if local is not None:
             if command.keys[0] and self._slot is not None:
@@ -277,11 +283,6 @@ def _echo(_: Keyspace, argv: Argv) -> Reply:
     return argv[1]
 
 
-def _time(keyspace: Keyspace, _: Argv) -> Reply:
-    now_ms = keyspace.to_unix_ms(keyspace.context.leader_ms)
-    return [b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)]
-
-
 def _select(keyspace: Keyspace, argv: Argv) -> Reply:
     number = parse_int64(argv[1])
     if not INT32_MIN <= number <= INT32_MAX or not 0 <= number < len(keyspace.databases):
@@ -304,6 +305,5 @@ _LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
     b"ECHO": _echo,
     b"PUBLISH": _publish,
     b"SPUBLISH": _publish,
-    b"TIME": _time,
     b"SELECT": _select,
 }

@@ -96,6 +96,10 @@ class Host(NodeRuntime):
         """Return the wall clock, which is skewed and can jump."""
         return WALL_AT_START_MS + self.world.now // MILLISECOND + self.skew_ms
 
+    def now_us(self) -> int:
+        """Like `now_ms`, in microseconds."""
+        return 1000 * self.now_ms() + self.world.now % MILLISECOND
+
     def monotonic_ms(self) -> int:
         """Return the monotonic clock, which drifts slightly."""
         return self.world.now * self.speed_per_mille // (1000 * MILLISECOND)

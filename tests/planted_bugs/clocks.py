@@ -2,6 +2,8 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
+_TIME = "tests/commands/replicated/test_time.py::"
+
 BUGS = [
     PlantedBug(
         "clock: node trusts its own without a quorum",
@@ -60,5 +62,23 @@ BUGS = [
         "replica/core/log_clock.py",
         [("return self.is_set or not self._has_offsets()", "return True")],
         scenario="clock-first-read",
+    ),
+    PlantedBug(
+        "time: scripts of a batch share it",
+        "clock.py",
+        [("max(now_us, self._last_us + 1)", "now_us")],
+        test=_TIME + "test_time_rises_from_script_to_script",
+    ),
+    PlantedBug(
+        "time: a new leader repeats it",
+        "keyspace/keyspace.py",
+        [("self.local.clock.begin_term(self.now_ms)", "pass")],
+        test=_TIME + "test_time_rises_in_a_new_term_although_the_clock_has_not_moved",
+    ),
+    PlantedBug(
+        "time: replicas run a whole entry at its last time",
+        "replica/apply/effects_log.py",
+        [("if not self._has_times:", "if False:")],
+        test=_TIME + "test_time_passes_during_a_slow_script_on_all_replicas",
     ),
 ]

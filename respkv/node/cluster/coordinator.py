@@ -7,6 +7,7 @@ import logging
 import time
 from collections.abc import Callable
 from typing import Any
+from zlib import crc32
 
 from respkv.cluster.addresses import (
     bound_hosts,
@@ -83,6 +84,7 @@ from respkv.node.split.leader import SplitLeader
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.scripts.engine import engine
 from respkv.semantics import SETTINGS_SEMANTICS, SPLIT_SEMANTICS
 from respkv.steps import Steps, Waits
 from respkv.wire.reply import Reply
@@ -528,6 +530,8 @@ class ClusterCoordinator:
         """Start Raft on all replicas; return the router or the replica that serves clients."""
         partitions, node = self.partitions, self.node
         self._guard.start()
+        # Otherwise each new leader would repeat the random numbers of the first one's scripts.
+        engine().seed(crc32(b"%d %d" % (self.view.own_number, self.membership.starts)))
         has_split = any([each.keyspace.split.partitions for each in self.replicas()])
         if has_split and not node.in_cluster_mode:
             configure_cluster_mode(node)

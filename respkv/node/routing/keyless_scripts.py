@@ -46,6 +46,7 @@ class KeylessScripts:
         """Return a temporary empty keyspace for a command without keys."""
         keyspace = Keyspace(1)
         keyspace.context.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
+        keyspace.local.clock.source = self._cluster_time.now_us
         keyspace.node = self._environment
         keyspace.libraries = self._libraries()
         keyspace.users.rules = self._users()

@@ -63,6 +63,10 @@ class AsyncioRuntime(NodeRuntime):
         """Return the wall-clock time in Unix milliseconds."""
         return time.time_ns() // 1_000_000
 
+    def now_us(self) -> int:
+        """Like `now_ms`, in microseconds."""
+        return time.time_ns() // 1000
+
     def monotonic_ms(self) -> int:
         """Return monotonic milliseconds, including time during which the machine was suspended."""
         return self._clock_ns() // 1_000_000

@@ -36,6 +36,7 @@ class EntryEffects(Effects):
         self._called: list[bytes] = []  # by the running script or transaction
         self._called_db = 0
         self._is_transaction = False
+        self._has_times = False  # the payload begins with RESPKV.LOGTIME
 
     @property
     def has_called(self) -> bool:
@@ -46,6 +47,14 @@ class EntryEffects(Effects):
         """Log a client's command that is about to run."""
         self._select(db)
         self._put(encode_command(argv))
+
+    def log_time(self, old_ms: int, now_ms: int) -> None:
+        """Log that the next commands run at a later log time than those before."""
+        if not self._has_times:
+            self._has_times = True
+            self.payload.insert(0, encode_command([b"RESPKV.LOGTIME", b"%d" % old_ms]))
+            self.bytes += len(self.payload[0])
+        self._put(encode_command([b"RESPKV.LOGTIME", b"%d" % now_ms]))
 
     def begin(self, db: int, watches: list[Watched] | None = None) -> None:
         """Begin a script of a client in database `db`, or its transaction if `watches` is given."""

@@ -11,7 +11,14 @@ from respkv.storage.damage import SHOWN_KEY_BYTES_MAX, shown_key
 KINDS_MAX: Final = 8
 KEYS_MAX: Final = 4  # of each command
 LINES_MAX: Final = 200_000  # of RESP; reading this many takes about 0.1 s
-_FRAMING: Final = (b"MULTI", b"EXEC", b"SELECT", b"RESPKV.AUTHOR", b"RESPKV.WATCHED")
+_FRAMING: Final = (
+    b"MULTI",
+    b"EXEC",
+    b"SELECT",
+    b"RESPKV.LOGTIME",
+    b"RESPKV.AUTHOR",
+    b"RESPKV.WATCHED",
+)
 
 
 def summary_of(entry: Entry) -> str:

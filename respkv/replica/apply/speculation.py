@@ -18,6 +18,7 @@ from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
 from respkv.scripts.preemption import Task
+from respkv.semantics import LOG_TIME_SEMANTICS
 from respkv.wire.reply import Reply, frozen, is_error
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
@@ -58,6 +59,7 @@ class Speculation:
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
         self._outcome: Outcome
+        self._may_be_late = False  # the last command may have been a long script
         self._unblocked: list[tuple[BlockedCallId, object]] = []
         self._changed: list[Change] = []  # those that belong to no item
 
@@ -132,6 +134,9 @@ class Speculation:
         began = keyspace.node.command_stats.clock()
         call = handler if is_plain else checked(handler, principal, keyspace)
         for argv in argvs:
+            if self._may_be_late:
+                self._advance_time()
+            self._may_be_late = not (is_plain or self.is_logged)
             keyspace.trim_cache()
             refusal = principal.refusal(keyspace, argv) if is_plain else None
             # The entry records no principals, so denied commands are not logged
@@ -165,6 +170,15 @@ class Speculation:
         )
         if keyspace.local.changed:
             outcome.changed, keyspace.local.changed = keyspace.local.changed, []
+
+    def _advance_time(self) -> None:
+        """Let the time pass that the earlier commands have taken, here and on all replicas."""
+        keyspace = self._keyspace
+        source = keyspace.local.clock.source
+        now_ms = 0 if source is None else source() // 1000
+        if now_ms > keyspace.now_ms and keyspace.context.semantics >= LOG_TIME_SEMANTICS:
+            self.effects.log_time(keyspace.now_ms, now_ms)
+            keyspace.now_ms = keyspace.context.leader_ms = now_ms
 
     def _publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         self._outcome.messages.append((channel, message, to_shard))

@@ -206,7 +206,7 @@ class Transaction:
             handler, command_argv, local = self.commands[position]
             keyspace.trim_cache()
             if local:
-                reply = execute(handler, self.client, command_argv)
+                reply = self._run_local(keyspace, handler, command_argv)
             else:
                 reply = self._run(keyspace, handler, command_argv)
                 # A read-only transaction is not logged, so it must not advance the position.
@@ -262,7 +262,7 @@ class Transaction:
             reply: Reply = None
             if local:
                 if not flags & PUBSUB:
-                    reply = execute(handler, self.client, command_argv)
+                    reply = self._run_local(keyspace, handler, command_argv)
             elif flags & (SPECULATIVE | PUBSUB) or not effects.is_logged:
                 keyspace.context.applying = False
                 reply = self._run(keyspace, handler, command_argv)
@@ -279,6 +279,12 @@ class Transaction:
 
     def _run(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
         return frozen(execute(checked(handler, self.principal, keyspace), keyspace, argv))
+
+    def _run_local(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
+        """Run a command of the connection. TIME shows the time at which the others run."""
+        reply = execute(handler, self.client, argv)
+        is_time = type(reply) is list and argv[0].upper() == b"TIME"
+        return keyspace.time_reply() if is_time else reply
 
     def _run_logged(
         self, keyspace: Keyspace, effects: EntryEffects, handler: Handler, argv: list[bytes]

@@ -64,6 +64,8 @@ class ReplicaBase(LogClient):
         self.refusals = Refusals()
         self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
+        keyspace.local.clock.source = self.log_clock.now_us
+        keyspace.local.read_seed = raft.node_id
         self.runtime = runtime
         self.log_writer = log_writer
         self.is_sole_voter = raft.is_alone

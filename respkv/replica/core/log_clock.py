@@ -44,6 +44,7 @@ class LogClock:
         self._raft = raft
         self._monotonic_ms = 0
         self._tenths_ms = 0
+        self._latest_ms = 0  # that `now_ms` has returned
         self._offset_ms = 0
         self._offset_index = 0  # of the last offset that this leader has proposed
         self._inherited_index = 0  # of the last entry before this leader's term
@@ -61,18 +62,31 @@ class LogClock:
         if not self.is_set:
             return max(self._estimate_ms(), self._raft.log_time_ms)
         monotonic_ms = self._clock.fast_monotonic_ms()
+        cluster_ms = self.cluster_time.now_ms() - self._offset_ms
         elapsed_ms = monotonic_ms - self._monotonic_ms
         if elapsed_ms > 0:
             self._monotonic_ms = monotonic_ms
             tenths_ms = self._tenths_ms + 10 * elapsed_ms
-            behind_ms = self.cluster_time.now_ms() - self._offset_ms - tenths_ms // 10
+            behind_ms = cluster_ms - tenths_ms // 10
             behind_tenths = 10 * behind_ms - tenths_ms % 10
             if abs(behind_tenths) <= 10 * SLEW_MAX_MS or not self._has_offsets():
                 tenths_ms += max(-elapsed_ms, min(elapsed_ms, behind_tenths))
             if tenths_ms // 10 != self._tenths_ms // 10 + elapsed_ms:
                 self._persist_origin(tenths_ms // 10)
             self._tenths_ms = tenths_ms
-        return self._tenths_ms // 10
+        now_ms = self._tenths_ms // 10
+        # The milliseconds of the two clocks begin at different instants. Clients compare TIME with
+        # stream IDs and deadlines, so those of the wall clock count.
+        if -1 <= cluster_ms - now_ms <= 1:
+            now_ms = cluster_ms
+        self._latest_ms = max(self._latest_ms, now_ms)
+        return self._latest_ms
+
+    def now_us(self) -> int:
+        """Like `now_ms`, in microseconds; 0 before the clock `is_set`."""
+        if not self.is_set:
+            return 0
+        return self.cluster_time.to_us(self.now_ms() + self._offset_ms) - 1000 * self._offset_ms
 
     def follow(self, keyspace: Keyspace, is_current: bool) -> None:
         """Advance a follower's clock, once a tick. `is_current`: the leader's log is applied."""
@@ -167,7 +181,7 @@ class LogClock:
         if not self.is_set or now_ms != self._tenths_ms // 10:
             self._tenths_ms = 10 * now_ms
             self._monotonic_ms = self._clock.monotonic_ms()
-        self.is_set = True
+        self.is_set, self._latest_ms = True, now_ms
         self._persist_origin(now_ms)
 
     def _persist_origin(self, now_ms: int) -> None:
