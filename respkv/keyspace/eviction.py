@@ -1,6 +1,6 @@
 """`maxmemory` eviction: chooses victim keys by sampling, as Redis does, and removes them.
 
-Only the leader chooses, from its own LRU/LFU data. It then logs the keys in RESPKV.EVICT.
+Only the leader chooses, from the LRU/LFU data of its replica. It then logs the keys in RESPKV.EVICT.
 """
 
 from typing import Final
@@ -142,7 +142,7 @@ def _candidates(
     accesses = keyspace.local.accesses
     if accesses is None or policy.endswith("random"):
         return [(0, db, at) for at in sampled]
-    now_ms = keyspace.context.leader_ms
+    now_ms = max(keyspace.context.leader_ms, keyspace.local.tick_ms)
     known = database.accesses
     if accesses.counts:
         return [(accesses.frequency(known, at, now_ms), db, at) for at in sampled]

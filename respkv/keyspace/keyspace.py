@@ -256,9 +256,7 @@ class Keyspace:
             ):
                 self._misplaced[key] = None
         if self.local.accesses is not None:
-            self.local.accesses.touch(
-                self.database.accesses, cached.position, self.context.leader_ms
-            )
+            self._note_access(self.local.accesses, cached)
         return value
 
     def _cached_key(self, key: bytes) -> CachedKey | None:
@@ -313,9 +311,7 @@ class Keyspace:
             if loss is not None and loss.damage.why == DERIVED:  # it may not even exist
                 raise loss
         if is_access and self.local.accesses is not None:
-            self.local.accesses.touch(
-                self.database.accesses, cached.position, self.context.leader_ms
-            )
+            self._note_access(self.local.accesses, cached)
         return cached.value
 
     def peek(self, key: bytes, is_access: bool = False) -> Value | None:
@@ -823,6 +819,28 @@ class Keyspace:
         self.local.accesses = accesses
         for database in self.databases.values():
             database.accesses = AccessHistory()
+
+    def _note_access(self, tracker: AccessTracker, cached: CachedKey) -> None:
+        """Record a lookup. That of a read is also reported, as no other replica has seen it."""
+        known, now_ms = self.database.accesses, max(self.context.leader_ms, self.local.tick_ms)
+        if self.context.applying:
+            tracker.touch(known, cached.position, self.context.leader_ms)
+        elif tracker.touch(known, cached.position, now_ms) and tracker.reserve_report(cached.key):
+            counter = tracker.frequency(known, cached.position, now_ms) if tracker.counts else 0
+            self.local.reads[self.db_index, cached.key] = counter
+
+    def merge_read(self, db: int, key: bytes, counter: int) -> None:
+        """Record a read at another node. A key that is not cached is found by its hash alone."""
+        tracker = self.node.eviction_tracker
+        if tracker is None or db >= len(self.databases):
+            return
+        database, now_ms = self.databases[db], max(self.context.leader_ms, self.local.tick_ms)
+        cached = database.cache.by_key.get(key)
+        if cached is not None:
+            tracker.merge(database.accesses, cached.position, counter, now_ms)
+        elif not database.cache.is_complete():
+            for position in database.cache.table.candidates(key):
+                tracker.merge(database.accesses, position, counter, now_ms)
 
     def idle_ms(self, key: bytes) -> int:
         """Return the idle time of `key`; the first call starts LRU tracking."""

@@ -134,6 +134,9 @@ class LocalState:
         self.flushed_index: int = 0  # of the last entry that emptied a database
         # The node's `eviction_tracker`, or one that OBJECT IDLETIME has started.
         self.accesses: AccessTracker | None = None
+        # The LFU counters, or 0, of the keys whose reads are still to be reported to other nodes.
+        self.reads: dict[tuple[int, bytes], int] = {}
+        self.tick_ms: int = 0  # log time at the last report, which passes also without entries
         # Collects the changes that entries make; None while they have no consumer.
         self.changed: list[Change] | None = None
         # The enabled event classes, and the callback that publishes events; see `Keyspace.notify`.

@@ -3,7 +3,8 @@
 import hiredis
 import pytest
 
-from tests.harness.simulated import SimulatedCluster, SimulatedNode
+from respkv.node.multiraft.read_reports import REPORT_BYTES_MAX
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
 VALUE = b"x" * 1_000
@@ -51,3 +52,57 @@ def test_the_leader_refuses_and_others_still_redirect(cluster: SimulatedCluster)
     assert sorted(first_words) == ["MOVED", "MOVED", "OOM"]
     assert isinstance(cluster.nodes[0].call("LPUSH", "l", "x"), hiredis.ReplyError)
     limit(cluster, 0, "noeviction")
+
+
+SESSIONS = [f"{{t}}session:{number}" for number in range(20)]
+
+
+def fill_and_read_sessions(cluster: SimulatedCluster, writer, reader) -> None:
+    """Write the sessions, then 100 other keys, and then read the sessions with READONLY."""
+    pages = [f"{{t}}page:{number}" for number in range(100)]
+    for keys in SESSIONS, pages:
+        writer.pipeline(*[("SET", key, VALUE, "EX", "1000") for key in keys])
+        cluster.advance(1)
+    assert reader.pipeline("READONLY", *[("MGET", *SESSIONS)] * 3)[-1] == [VALUE] * len(SESSIONS)
+    cluster.advance(0.3)
+
+
+def sessions_after_evictions(cluster: SimulatedCluster, leader: SimulatedNode) -> int:
+    size = used_bytes(leader) - 40 * len(VALUE)
+    assert leader.call("CONFIG", "SET", "maxmemory", str(size)) == b"OK"
+    wait_until(lambda: used_bytes(leader) <= size)
+    return leader.call("EXISTS", *SESSIONS)
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lfu"])
+@pytest.mark.parametrize("has_failover", [False, True])
+def test_eviction_knows_the_reads_of_another_node(policy: str, has_failover: bool) -> None:
+    with SimulatedReplicatedCluster("--maxmemory-policy", policy) as cluster:
+        leader = cluster.leader()
+        fill_and_read_sessions(cluster, leader, leader if has_failover else cluster.followers()[0])
+        if has_failover:
+            leader.kill()
+            cluster.wait_settled()
+        assert sessions_after_evictions(cluster, cluster.leader()) == len(SESSIONS)
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lfu", "volatile-lru"])
+def test_eviction_knows_readonly_reads_at_a_follower(policy: str) -> None:
+    with SimulatedCluster("--maxmemory-policy", policy) as cluster:
+        leader = cluster.leader_of(b"t")
+        follower = next(node for node in cluster.nodes if node is not leader)
+        fill_and_read_sessions(cluster, leader, follower)
+        assert sessions_after_evictions(cluster, leader) == len(SESSIONS)
+
+
+def test_a_report_of_reads_is_bounded_and_later_reads_make_up_for_it() -> None:
+    keys = [letter * (REPORT_BYTES_MAX // 3) for letter in "abcd"]
+    with SimulatedReplicatedCluster("--maxmemory-policy", "allkeys-lru") as cluster:
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        leader.pipeline(*[("SET", key, "v") for key in keys])
+        cluster.advance(5)
+        for read, known in (keys, 2), (keys[2:], 4):
+            follower.call("MGET", *read)
+            cluster.advance(0.3)
+            idle = leader.pipeline(*[("OBJECT", "IDLETIME", key) for key in keys])
+            assert idle.count(0) == known

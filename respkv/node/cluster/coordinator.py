@@ -71,6 +71,7 @@ from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
+from respkv.node.multiraft.read_reports import ReadReports
 from respkv.node.multiraft.witnesses import Witnesses
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Kind, Publisher
@@ -543,6 +544,7 @@ class ClusterCoordinator:
         self._acl_sync = AclSync(node, self.view, calls, has_joined)
         self._settings_sync = SettingsSync(node, partitions, self._announce)
         self._clocks = ClockMonitor(node, self.view, calls)
+        self._read_reports = ReadReports(node, self.view, calls)
         self.health = HealthMonitor(node, partitions, calls)
         self.metadata = MetadataGroup(
             self.topology,
@@ -592,6 +594,7 @@ class ClusterCoordinator:
         if self.early_replacement is not None:
             self._settings_sync.tick()
             self._clocks.tick()
+            self._read_reports.tick()
             self.early_replacement.tick()
             self.rebalancer.tick(self.topology)
             self._children.tick(self.metadata.reports)
