@@ -1,4 +1,4 @@
-"""The differences that the comparison accepts. Each names its row in docs/replicated.md."""
+"""The differences that the comparison accepts. Each names its row in docs/differences.md."""
 
 from fnmatch import fnmatchcase
 from typing import Final

@@ -29,7 +29,7 @@ from tests.node.sessions import SCRIPTS, play
 pytestmark = pytest.mark.reference  # all in one tier, so that the nodes start once
 
 KEY = attrgetter("key")
-MANUAL = Path(__file__).parents[3] / "docs" / "replicated.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "differences.md"
 
 
 def sample(items: list[Any], step: int) -> list[object]:
@@ -100,7 +100,7 @@ def test_generated_calls(number: int, reference: Reference, group: Group) -> Non
 
 
 def test_the_manual_lists_every_accepted_difference() -> None:
-    table = MANUAL.read_text().partition("## Command behaviour")[2]
+    table = MANUAL.read_text().partition("## Replicated mode")[2].partition("\n## ")[0]
     listed = " ".join(re.findall(r"^\| ([^|]+) \|", table, re.MULTILINE))
     accepted = {*ADJUSTED, *ON_ONE_NODE.values(), *LEFT_OUT.values()}
     assert {row for row in accepted if not re.search(rf"\b{row}\b", listed)} == set()
