@@ -53,7 +53,7 @@ MODULES = {
     "node/clients/": ("internal_client", "session", "wait"),
     "node/commands/": ("connection",),
     "node/frontend/": (
-        *("connection", "dispatch", "multi"),
+        *("connection", "dispatch", "held_messages", "lookahead", "multi"),
         *("once", "once_pipeline", "prefetch", "streamed_output"),
     ),
     "node/multiraft/": ("partitions",),
@@ -64,7 +64,7 @@ MODULES = {
     "node/stats/": ("counters",),
     "replica/": (
         *("admission", "batch", "client", "cluster_time", "log_writer"),
-        *("maxmemory", "node_storage", "prefetch", "principal", "replica", "runtime"),
+        *("maxmemory", "node_storage", "pipeline", "prefetch", "principal", "replica", "runtime"),
     ),
     "replica/apply/": (
         *("effects_log", "forwarded_results", "poison_entries", "replay", "speculation"),

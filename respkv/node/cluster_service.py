@@ -34,6 +34,9 @@ class Mode(Relay, Protocol):
         `sent` is the request that `argv` was decoded from, for dispatching it again.
         """
 
+    def asks_peers(self, command: Command, argv: Argv) -> bool:
+        """Return whether a command will wait for the other nodes, but for no earlier command."""
+
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
 
@@ -94,6 +97,10 @@ class Standalone(LocalOnly):
 
     def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Return False: every command runs locally."""
+        return False
+
+    def asks_peers(self, command: Command, argv: Argv) -> bool:
+        """Return False: there are no peers."""
         return False
 
     def confirm_acl(self, done: Callable[[bool], None]) -> None:

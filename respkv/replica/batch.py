@@ -1,10 +1,11 @@
 """Batches: the commands that a replica proposes together, and the entry payload they make."""
 
 from collections.abc import Callable
+from itertools import groupby
 from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
-from respkv.commands.table import SCRIPT, lookup
+from respkv.commands.table import INDEXED, MAY_STORE, READONLY, SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.client import Client, SubmittedCall
@@ -67,6 +68,7 @@ class Batch:
         self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
         self.versions: list[int] = []  # on the leader: the RESP version of each item's client
+        self.continues: list[bool] = []  # likewise: whether it is the previous item's client
         self.is_announced = False  # on the leader: BEGUN was sent for it, and ENDED not yet
         self.is_probed = False  # on the leader: for cold records, before its scripts run
         self.reports_changes = False  # on the leader: one of the follower's clients is tracking
@@ -96,25 +98,33 @@ class Batch:
             return False
         return self.origin is not None or any(item[4] != LOCAL for item in self.items)
 
+    def continues_client(self, position: int) -> bool:
+        """Return whether an item is of the same client as the one before it."""
+        if self.origin is not None:
+            return self.continues[position]
+        client = self.items[position][0]
+        return position > 0 and client is not None and client is self.items[position - 1][0]
+
     def has_reads(self) -> bool:
-        """Return whether the batch has reads other than scripts: only this node answers those."""
-        return any(
-            [
-                kind in (READ, AWAITED_READ) and not is_script(argvs)
-                for _, _, argvs, _, kind, _ in self.items
-            ]
-        )
+        """Return whether the batch has reads other than scripts."""
+        return any([_is_read(item) for item in self.items])
 
     def split_reads_from_scripts(self) -> list["Batch"]:
-        """Return the items, in order, as batches that each hold reads or scripts but not both."""
+        """Return the items, in order, as batches that this node answers or the leader runs.
+
+        The leader also runs the reads that are pipelined with a write or a script.
+        """
         parts: list[Batch] = []
-        for item in self.items:
-            is_read = item[4] in (READ, AWAITED_READ) and not is_script(item[2])
-            if not parts or parts[-1].is_speculative == is_read:
-                parts.append(Batch(self.serial, QUEUED))
-                parts[-1].is_speculative = not is_read
-                parts[-1].is_part = True
-            parts[-1].items.append(item)
+        for _, adjacent in groupby(self.items, key=lambda item: id(item[0])):
+            items = list(adjacent)
+            is_mixed = any([item[4] != LOCAL and not _is_read(item) for item in items])
+            for item in items:
+                is_read = _is_read(item) and not (is_mixed and is_plain_read(item[2]))
+                if not parts or (item[4] != LOCAL and parts[-1].is_speculative == is_read):
+                    parts.append(Batch(self.serial, QUEUED))
+                    parts[-1].is_speculative = not is_read
+                    parts[-1].is_part = True
+                parts[-1].items.append(item)
         parts[-1].is_part = self.is_part
         return parts
 
@@ -177,6 +187,21 @@ def is_script(argvs: list[Argv]) -> bool:
     """Return whether a run of commands invokes scripts or functions."""
     command = lookup(argvs[0][0]) if argvs[0] else None
     return command is not None and command.flags & SCRIPT != 0
+
+
+def is_plain_read(argvs: list[Argv]) -> bool:
+    """Return whether a run of reads depends only on the keyspace, so that any node can run it."""
+    argv = argvs[0]
+    command = lookup(argv[0])
+    if command is not None and command.subcommands and len(argv) > 1:
+        command = command.subcommands.get(argv[1].upper())
+    if command is None or command.flags & INDEXED:
+        return False
+    return command.flags & (READONLY | MAY_STORE) != 0 or command.name == b"EXEC"
+
+
+def _is_read(item: Item) -> bool:
+    return item[4] in (READ, AWAITED_READ) and not is_script(item[2])
 
 
 def database_number(argv: Argv, databases: int) -> int:

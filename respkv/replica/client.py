@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.errors import CommandError
+from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import NODE, Principal
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import Argv
@@ -47,13 +48,13 @@ class Client:
         # The replica maintains the next three fields, so that no command overtakes an earlier one.
         # `batch_serial` is the last batch with an item of this client. `barriers` counts the
         # commands that later ones must wait for: reads in flight, and a write under backpressure.
-        # `held` has those later submissions, each with its database, as a SELECT behind it may have
-        # changed `db`.
+        # `held` has those later submissions, each with its `db` and `pipeline`, as later commands
+        # may have changed them.
         self.batch_serial: int = 0
         self.barriers: int = 0
-        self.held: list[tuple[int, Callable[[], None]]] = []
+        self.held: list[tuple[int, Pipeline | None, Callable[[], None]]] = []
         self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
-        self.write_follows: bool = False  # a hint: a write is pipelined behind the current command
+        self.pipeline: Pipeline | None = None  # of the current command; None if that came alone
         self.input_serial: int = 0  # `Runtime.inputs` when its last requests arrived; 0 if unknown
         self.is_blocked: bool = False  # its last command is blocked until an entry answers it
         self.submitted_call: SubmittedCall | None = None  # its last blocking command
@@ -68,7 +69,17 @@ class Client:
 
     def hold(self, submit: Callable[[], None]) -> None:
         """Defer a submission until the client has no `barriers`."""
-        self.held.append((self.db, submit))
+        self.held.append((self.db, self.pipeline, submit))
+
+    def keep_replies(self) -> None:
+        """Make the replies so far final, so that no read of the current pipeline runs again."""
+        pipeline = self.pipeline
+        if pipeline is not None and pipeline.answered:
+            pipeline.answered = []
+
+    def holds_message(self, publish: Callable[[], None]) -> bool:
+        """Return whether a script's message must follow held ones; if so, `publish` runs later."""
+        return False
 
     def reply(self, reply: Reply) -> None:
         """Append one reply in this client's protocol version."""

@@ -835,8 +835,9 @@ class Replica(ProposalPath):
     def leave(self) -> None:
         """Close all clients that wait for this replica, which is being stopped or removed."""
         self.abandon_proposals()
-        items = [*self.read_queue.pop_all(), *self.proposals.current.items]
-        for client in {*[item[0] for item in items], *[each[0] for each in self._backpressured]}:
+        readers = [read[0] for read in self.read_queue.pop_all()]
+        writers = [item[0] for item in self.proposals.current.items]
+        for client in {*readers, *writers, *[each[0] for each in self._backpressured]}:
             if client is not None:
                 client.close_unknown()
 
@@ -845,8 +846,8 @@ class Replica(ProposalPath):
     def waiting_clients(self) -> list[Client]:
         """Return the clients with commands that have not run yet."""
         batches = [*self.proposals.sealed, self.proposals.current]
-        items = [item for batch in batches for item in batch.items] + self.read_queue.items()
-        clients = [item[0] for item in items if item[0] is not None]
+        clients = [item[0] for batch in batches for item in batch.items if item[0] is not None]
+        clients += [read[0] for read in self.read_queue.items()]
         return clients + [each[0] for each in self._backpressured]
 
     def _slots_changed(self, is_drained: bool) -> None:

@@ -36,7 +36,12 @@ BUGS = [
     PlantedBug(
         "push overtakes a saved cancellation",
         "replica/core/writes.py",
-        [("        self._blocked.log_saved_unblocks(self)\n        batch =", "        batch =")],
+        [
+            (
+                "len(raw))\n        self._blocked.log_saved_unblocks(self)\n",
+                "len(raw))\n",
+            )
+        ],
         scenario="push-after-disconnect",
     ),
     PlantedBug(

@@ -1,8 +1,10 @@
-"""Planted bugs in linearizable reads: ReadIndex, leases and uncommitted state."""
+"""Planted bugs in reads and pipelines: ReadIndex, leases, uncommitted state and interleaving."""
 
 from tests.planted_bugs.bug import PlantedBug
 
 _PAIR_ROUNDS = "tests/consensus/test_pair_rounds.py::"
+_PIPELINES = "tests/node/frontend/test_pipelines.py::"
+_MESSAGES = "tests/node/frontend/test_held_messages.py::"
 
 BUGS = [
     PlantedBug(
@@ -138,5 +140,60 @@ BUGS = [
         [("self.serving and not self.is_ahead and self.applied", "self.serving and self.applied")],
         profile="clocks",
         share="scripts",
+    ),
+    PlantedBug(
+        "pipeline: a read does not stay with the write behind it",
+        "replica/core/reads.py",
+        [
+            ("return not (self._is_next_in_log() or self.refusals.flags & WRITE)", "return False"),
+            ("pipeline.answered.append(record)", "pass"),
+        ],
+    ),
+    PlantedBug(
+        "pipeline: PUBLISH suspends its connection",
+        "node/frontend/dispatch.py",
+        [("if name in RUN_IN_ORDER:", "if False:")],
+    ),
+    PlantedBug(
+        "pipeline: a follower separates reads from scripts",
+        "replica/core/base.py",
+        [("is_speculative = is_speculative or is_plain_read(argvs)", "pass")],
+        test=_PIPELINES + "test_a_pipeline_is_not_interleaved[follower]",
+    ),
+    PlantedBug(
+        "pipeline: a full entry is sealed midway",
+        "replica/core/writes.py",
+        [
+            (
+                "len(raw) > ENTRY_BYTES_MAX and batch.payload and pipeline is None:",
+                "len(raw) > ENTRY_BYTES_MAX and batch.payload:",
+            )
+        ],
+        test=_PIPELINES + "test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue",
+    ),
+    PlantedBug(
+        "pipeline: only the read of an expired key joins the batch",
+        "replica/core/reads.py",
+        [("pipeline.answered.append(record)", "pass")],
+        test=_PIPELINES + "test_reads_see_one_state_although_a_key_expires_among_them",
+    ),
+    PlantedBug(
+        "pipeline: the ACL is confirmed midway",
+        "node/frontend/dispatch.py",
+        [("needs_confirmed_acl(self, prepared, runs)", "False")],
+        test=_PIPELINES + "test_the_pipeline_of_a_restricted_user_is_not_interleaved",
+    ),
+    PlantedBug(
+        "pipeline: a script's message overtakes a held one",
+        "node/frontend/held_messages.py",
+        [("and pipeline.scripts_may_publish", "and False")],
+        elsewhere=("node/frontend/connection.py", "self.has_held_message and ", "False and "),
+        test=_MESSAGES + "test_the_messages_of_one_client_keep_their_order",
+    ),
+    PlantedBug(
+        "pipeline: a reset drops the requests that wait",
+        "node/frontend/connection.py",
+        [("not (self._has_input() and self._has_requests_left())", "True")],
+        test=_MESSAGES + "test_what_a_client_has_sent_runs_after_it_has_gone",
     ),
 ]

@@ -92,6 +92,7 @@ class Session(Client):
         self.awaited_message = 0
         # Likewise, the report with its last change of subscriptions, until all peers have it.
         self.awaited_report = 0
+        self.has_held_message = False  # replicated mode: this node may have yet to publish one
 
     @property
     def endpoint(self) -> ClientEndpoint:

@@ -47,6 +47,10 @@ class ReplicationWaits:
     def __len__(self) -> int:
         return len(self._calls)
 
+    def has(self, client: Session) -> bool:
+        """Return whether a client is blocked in WAIT or WAITAOF."""
+        return client in self._calls
+
     def end(self, client: Session, reason: bytes) -> bool:
         """Unblock a client for b"TIMEOUT" or b"ERROR". Return whether it was blocked in WAIT."""
         call = self._calls.get(client)

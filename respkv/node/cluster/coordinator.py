@@ -750,6 +750,10 @@ class ClusterCoordinator:
         broadcaster = self._broadcaster
         return broadcaster is not None and broadcaster.intercept(client, command, argv, sent)
 
+    def asks_peers(self, command: Command, argv: Argv) -> bool:
+        """Return whether a command will wait for the other nodes, but for no earlier command."""
+        return self._broadcaster is not None and self._broadcaster.asks_peers(command, argv)
+
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         """Confirm that the ACL is current. Before `start`, no peer is asked."""
         if self._acl_sync is None:

@@ -13,7 +13,8 @@ from respkv.errors import CommandError, StillIndexing, TryAgain
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
-from respkv.node.frontend.dispatch import Dispatcher, last_write_in
+from respkv.node.frontend.dispatch import Dispatcher
+from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
 from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
@@ -81,7 +82,11 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._has_eof = False  # EOF has arrived, and its handling is deferred
-        self._is_lost = False
+        self._is_lost = False  # the socket is closed; requests that had arrived may still run
+        self._is_released = False  # the node has forgotten the client
+        # A barrier holds a pipeline's commands back, because one of them waits for the peers.
+        self._gathers = False
+        self._in_short_pipeline = False  # one is being dispatched
         self._when_answered: Callable[[], None] | None = None
 
     # --- asyncio -----------------------------------------------------------------------------
@@ -155,16 +160,10 @@ class Connection(Dispatcher):
         while runs:
             if runtime.storage.budget.is_partial and self.authenticated and self._waiting is None:
                 self._prefetch(runs)
-            last_write = -1 if node.cluster is None else last_write_in(runs)
-            for position, (argvs, raw) in enumerate(runs):
-                if self._waiting is not None:
-                    self._waiting.append((argvs, raw))
-                    continue
-                self.write_follows = position < last_write
-                self.dispatch(argvs, raw)
-                if self.closing:
-                    break
-            self.write_follows = False
+            if self._waiting is None:
+                self._dispatch_all(runs)
+            else:
+                self._waiting.extend(runs)
             # Only the first run can have begun in earlier data.
             if len(data) + len(runs[0][1]) >= node.large_request_bytes:
                 self.record_large_requests(runs)
@@ -185,6 +184,45 @@ class Connection(Dispatcher):
             runtime.input_partly_answered(self)
         else:
             runtime.input_answered(self)
+
+    def _dispatch_all(self, runs: list[Run]) -> None:
+        """Dispatch requests as one pipeline, until one of them suspends the connection."""
+        outer, was_short = self.pipeline, self._in_short_pipeline  # a handler may call `resume`
+        if self._gathers:
+            pipeline, outer = outer, None
+        else:
+            pipeline = self.pipeline = self.look_ahead(runs)
+        is_short = self._in_short_pipeline = pipeline is not None and pipeline.is_short
+        must_gather = is_short and not self._gathers and self.will_ask_peers(runs)
+        awaits_peers = False
+        for position, (argvs, raw) in enumerate(runs):
+            if must_gather and uses_keyspace(argvs):
+                must_gather, self._gathers = False, True
+                self.barriers += 1
+            if not (self.has_held_message and self.waits_for_messages(argvs)):
+                self.dispatch(argvs, raw)
+            if self.closing:
+                break
+            if self._waiting is not None:
+                self._waiting.extend(runs[position + 1 :])
+                awaits_peers = self._gathers and self._awaits_peers(argvs)
+                break
+        if not awaits_peers:
+            self._submit_gathered()
+            self.pipeline = outer
+        self._in_short_pipeline = was_short
+        if is_short and self._streamed.is_pending:
+            self._suspend(STREAMING)
+
+    def _awaits_peers(self, argvs: list[Argv]) -> bool:
+        """Return whether the run that has suspended the connection needs no earlier command."""
+        node = self.node
+        return self._when_answered is None and not node.guarded and asks_peers(node.mode, argvs)
+
+    def _submit_gathered(self) -> None:
+        if self._gathers:
+            self._gathers, self.pipeline = False, None
+            self.node.replica.release_barrier(self)
 
     def _prefetch(self, runs: list[Run]) -> None:
         """Suspend the connection if these requests would read cold records."""
@@ -224,12 +262,12 @@ class Connection(Dispatcher):
         A client in a blocking command is still read, so that a disconnect is detected.
         """
         self._read_pause_reasons.add(reason)
-        if not self.closing:
+        if not (self.closing or self._is_lost):
             self._transport.pause_reading()
 
     def _resume_reading(self, reason: str) -> None:
         self._read_pause_reasons.discard(reason)
-        if not (self._read_pause_reasons or self.closing):
+        if not (self._read_pause_reasons or self.closing or self._is_lost):
             self._transport.resume_reading()
 
     def _begin_backlog(self) -> None:
@@ -276,17 +314,13 @@ class Connection(Dispatcher):
         if waiting is None or self.closing:
             return
         self.begin_input()
-        last_write = last_write_in(waiting)
-        for position, (argvs, raw) in enumerate(waiting):
-            self.write_follows = position < last_write
-            self.dispatch(argvs, raw)
-            self.write_follows = False
-            if self.closing:
-                return
-            still_waiting = self.requests_waiting()
-            if still_waiting is not None:
-                still_waiting.extend(waiting[position + 1 :])
-                return
+        if waiting or self._gathers:
+            self._dispatch_all(waiting)
+        still_waiting = self.requests_waiting()
+        if self._has_eof and (still_waiting is None or len(still_waiting) < len(waiting)):
+            self.last_input = self.node.turn_time  # only a lack of progress times out
+        if self.closing or still_waiting is not None:
+            return
         self._handle_protocol_error()
         if (self._backlog.size or self._has_eof) and BACKLOG not in self._read_pause_reasons:
             self._begin_backlog()
@@ -318,7 +352,7 @@ class Connection(Dispatcher):
         """Handle a half-close. Return True to stay open until all requests are answered."""
         self.send_replies()
         self.node.end_blocking(self)
-        if self._state in (DEFERRED, STREAMING) or BACKLOG in self._read_pause_reasons:
+        if self._has_requests_left():
             self._has_eof = True
             self.last_input = self.node.turn_time
             return True
@@ -327,18 +361,49 @@ class Connection(Dispatcher):
         self._close_when_answered()
         return True
 
+    def _has_input(self) -> bool:
+        return bool(self._waiting) or self._backlog.size > 0
+
+    def _has_requests_left(self) -> bool:
+        """Return whether requests have yet to run. Those behind a call that has blocked never do."""
+        if self._state == BLOCKED:
+            has_blocked = self.blocked is not None or self.node.replication_waits.has(self)
+            return self._has_input() and not has_blocked
+        return self._state != RUNNING or BACKLOG in self._read_pause_reasons
+
     def connection_lost(self, error: Exception | None) -> None:
-        """Clean up after the socket has closed. Writes already proposed may still commit.
+        """Drop the output after the socket has closed. Requests that have arrived still run."""
+        self._is_lost = True
+        self.replies.clear()
+        self._withheld.clear()
+        self._streamed.discard()
+        if self.closing or not (self._has_input() and self._has_requests_left()):
+            self._release()
+            return
+        self.eof_received()
+        if self._state == STREAMING:
+            self.node.call_soon(self._resume_after_long)
+
+    def _close_transport(self) -> None:
+        if self._is_lost:
+            self.node.call_soon(self._release)
+        else:
+            self._transport.close()
+
+    def _release(self) -> None:
+        """Forget the closed client. The commands that it has submitted may still commit.
 
         No reference cycle may remain, as the server never collects old objects. A blocked call
         is cancelled without a reply, so nothing may go on waiting for the client to be answered.
         """
-        self.closing = self._is_lost = True
+        if self._is_released:
+            return
+        self.closing = self._is_released = True
+        self._submit_gathered()
         self._when_answered = None
         self.multi.end(self)
         self.replies.clear()
         self._withheld.clear()
-        self._streamed.discard()
         self.node.forget(self)
         if self.blocked is not None:
             self.unblocked()
@@ -365,6 +430,7 @@ class Connection(Dispatcher):
             self.node.stats.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)
+            self.keep_replies()
             if not isinstance(reply, Several):  # subscription confirmations are never muted
                 return
         if is_long(reply):
@@ -405,9 +471,10 @@ class Connection(Dispatcher):
         if self._is_lost:
             return  # a streamed reply would never end, and may keep record files from deletion
         self.replies.append(reply)
-        if type(reply) is not bytes:
+        if isinstance(reply, StreamedReply):
             self._streamed.note_queued()
-            self._suspend(STREAMING)  # otherwise more replies would pile up behind this one
+            if reply.looks_up or not self._in_short_pipeline:
+                self._suspend(STREAMING)  # otherwise more replies would pile up behind this one
 
     def count_error(self, error: CommandError) -> None:
         """Count an error inside the reply to a transaction."""
@@ -417,6 +484,7 @@ class Connection(Dispatcher):
         """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
+        self.keep_replies()
         if self._streamed.is_pending:
             self._begin_long()
             return
@@ -470,6 +538,8 @@ class Connection(Dispatcher):
             self._send(data)
 
     def _send(self, data: bytes) -> None:
+        if self._is_lost:
+            return
         if self._writer is None or self.node.runtime.has_failed or not self._writer.send(data):
             return
         self.node.stats.output_bytes += len(data)
@@ -571,6 +641,8 @@ class Connection(Dispatcher):
         if not self._transport.is_closing():
             self.node.stats.unknown_outcomes += 1
             self.close_now()
+        elif not self.closing:
+            self.close_now()  # its later requests must not run
 
     def quit(self) -> None:
         self._close_after_replies()
@@ -578,7 +650,7 @@ class Connection(Dispatcher):
     def _close_after_replies(self) -> None:
         if self.is_answered:
             self.send_replies()
-            self._transport.close()
+            self._close_transport()
         else:
             self._close_when_answered()
         self.closing = True
@@ -598,15 +670,18 @@ class Connection(Dispatcher):
         self.release_confirmations(self.awaited_report)
         self.closing = True
         self.node.end_blocking(self)
-        self._transport.close()
+        self._close_transport()
 
     def abort(self) -> None:
         self.closing = True
         self.node.end_blocking(self)
-        self._transport.abort()
+        if self._is_lost:
+            self._close_transport()
+        else:
+            self._transport.abort()
 
     def fd(self) -> int:
-        connected = self._transport.get_extra_info("socket")
+        connected = None if self._is_lost else self._transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
 
     def watched_keys(self) -> set[tuple[int, bytes]]:
@@ -616,7 +691,7 @@ class Connection(Dispatcher):
         return self._parser.buffered_bytes + self._backlog.size
 
     def output_bytes(self) -> int:
-        waiting = int(self._transport.get_write_buffer_size())
+        waiting = 0 if self._is_lost else int(self._transport.get_write_buffer_size())
         long = self._streamed.current
         return waiting if long is None else waiting + long.bytes_left
 

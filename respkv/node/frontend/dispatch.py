@@ -1,5 +1,6 @@
 """Command dispatch for one client: a fast path, and a path that makes every check."""
 
+from functools import partial
 from time import perf_counter
 from typing import Final
 
@@ -13,7 +14,6 @@ from respkv.commands.table import (
     AS_USER,
     CONNECTION,
     INDEXED,
-    INTERNAL,
     MAY_REPLICATE,
     NO_AUTH,
     NOT_ORDINARY,
@@ -22,6 +22,7 @@ from respkv.commands.table import (
     TABLE,
     WRITE,
     Command,
+    Handler,
     lookup,
     resolve,
 )
@@ -31,22 +32,32 @@ from respkv.node.acl.conditional import is_checked_by_replica, may_outlast_pause
 from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
-from respkv.node.frontend import once
+from respkv.node.frontend import held_messages, once
+from respkv.node.frontend.held_messages import PUBLISHES
 from respkv.node.frontend.loading import run_without_data
+from respkv.node.frontend.lookahead import (
+    NEVER_FAST,
+    asks_peers,
+    describe,
+    has_publishing_script,
+    needs_confirmed_acl,
+    written_slots,
+)
 from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
+from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.loop import Timer
 from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
+from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
-from respkv.wire.reply import OK, is_error
+from respkv.wire.reply import OK, Reply, is_error
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
 ECHOES: Final = frozenset((b"PING", b"ECHO"))  # their replies depend only on their arguments
 # RESP2 cannot distinguish a message from a reply, so a subscriber may send only these commands.
 ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
@@ -55,7 +66,11 @@ ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
 # The start of an HTTP request. Any web page can make a browser send one to a port on localhost.
 FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 RETRY_SECONDS: Final = 0.001  # see `_retry_soon`
-LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
+# They wait for the client's earlier replies, but no later command depends on them before its reply.
+RUN_IN_ORDER: Final = PUBLISHES | frozenset(
+    b"CLIENT|REPLY PUBSUB|CHANNELS PUBSUB|HELP PUBSUB|NUMPAT PUBSUB|NUMSUB PUBSUB|SHARDCHANNELS "
+    b"PUBSUB|SHARDNUMSUB".split()
+)
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 LATER_UNTIMED: Final = object()  # likewise, and the handler records its own duration
 _ONCE: Final = once.ONCE
@@ -73,6 +88,7 @@ class Dispatcher(Session):
         self._blocked_timer: Timer | None = None
         self._once = once.FastPath()
         self._is_deferred = False  # the current command will be dispatched again
+        self._confirms_first = False  # the current pipeline has no conditional commands
         # Takes effect once all commands that were allowed under the older ACL are answered.
         self._next_principal = self.principal
         self._conditional_principal = self.principal  # the conditional form of `_next_principal`
@@ -83,6 +99,46 @@ class Dispatcher(Session):
         router.begin_input()
         if self.principal is not self._next_principal and router.is_idle(self):
             self.principal = self._next_principal
+
+    def look_ahead(self, runs: list[Run]) -> Pipeline | None:
+        """Prepare for requests that are dispatched together; return None for a single command."""
+        self._confirms_first = False
+        if len(runs) == 1 and len(runs[0][0]) == 1:
+            return None
+        node, pipeline, prepared = self.node, describe(runs), self._prepared
+        router = node.router
+        if pipeline.reads_before_write and isinstance(router, ClusterRouter):
+            router.expect_writes(self, written_slots(runs))
+        if prepared is not None and self.acl_state == UNKNOWN and pipeline.is_short:
+            if node.has_current_acl():
+                self.acl_state = CURRENT
+            else:  # waiting for a confirmation midway would divide the pipeline
+                self._confirms_first = needs_confirmed_acl(self, prepared, runs)
+        return pipeline
+
+    def will_ask_peers(self, runs: list[Run]) -> bool:
+        """Return whether a command of the current pipeline will wait for the other nodes."""
+        node, pipeline = self.node, self.pipeline
+        return (
+            pipeline is not None
+            and (pipeline.has_scripts or pipeline.has_node_commands)
+            and node.cluster is not None
+            and not isinstance(node.router, ClusterRouter)
+            and any([asks_peers(node.mode, argvs) for argvs, _ in runs])
+        )
+
+    def waits_for_messages(self, argvs: list[Argv]) -> bool:
+        """Defer a run if the messages of a script could overtake one that this node holds."""
+        pipeline = self.pipeline
+        if self.node.router.is_idle(self):
+            self.has_held_message = False
+        elif (pipeline is not None and pipeline.scripts_may_publish) or has_publishing_script(
+            argvs
+        ):
+            self.wait_with(argvs)
+            self.call_when_answered(lambda: None)
+            return True
+        return False
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
@@ -96,6 +152,9 @@ class Dispatcher(Session):
             if len(argvs) == 1:
                 self._count(command, 1)
                 self._run(command, argvs[0], argvs[0])
+                return
+            if self._prepared is not None and self.acl_state == UNKNOWN:
+                self._dispatch_each(argvs)  # the checked path would wait for a confirmation
                 return
         elif command is _ONCE:
             if once.is_mixed(argvs):
@@ -153,6 +212,8 @@ class Dispatcher(Session):
     def _make_conditional(self, command: Command, argvs: list[Argv]) -> bool:
         """Switch to the conditional principal; return False if the run needs a confirmed ACL."""
         node = self.node
+        if self._confirms_first:
+            return False
         if not (node.conditional.are_allowed() and is_checked_by_replica(self, command, argvs)):
             return False
         if self.principal is self._next_principal and self.login <= node.users.logins_confirmed:
@@ -391,7 +452,10 @@ class Dispatcher(Session):
             node.router.answer(self, OK)
             self.quit()
         elif runs_alone(command) and not node.router.is_idle(self):
-            self._wait_until_answered(command, argv)
+            if name in RUN_IN_ORDER:
+                self._run_in_order(command, argv)
+            else:
+                self._wait_until_answered(command, argv)
         elif name == b"WATCH":
             self.multi.watch(self, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
@@ -403,24 +467,22 @@ class Dispatcher(Session):
         ):
             node.router.answer(self, busy)  # health checks rely on it
         else:
-            began = _clock()
-            reply = execute(command.handler, self, argv)
-            if reply is LATER_UNTIMED:
-                return
-            node.command_stats.record_one(command.handler, argv, began, self)
-            if is_error(reply):
-                node.command_stats.fail(command.handler, argv)
-            if reply is not LATER:
-                if node.command_stats.on_replies is not None:
-                    node.command_stats.on_replies([argv], [reply], self)
+            if self.pipeline is not None and runs_alone(command):
+                self.keep_replies()  # a repeated read would be encoded differently
+            reply = _run_timed(command.handler, self, argv)
+            if reply is not LATER and reply is not LATER_UNTIMED:
                 node.router.answer(self, reply)
 
-    def _wait_until_answered(self, command: Command, argv: Argv) -> None:
-        """Defer a command until all earlier commands of the client have been answered.
+    def _run_in_order(self, command: Command, argv: Argv) -> None:
+        """Run a connection command when its reply is due. Later commands are submitted meanwhile."""
+        if command.name in PUBLISHES:
+            run = partial(_run_timed, command.in_transaction or command.handler)
+            held_messages.hold(self.node, self, command, argv, run)
+        else:
+            self.node.router.answer_in_order(self, partial(_run_timed, command.handler), argv)
 
-        For example, a published message must not reach a subscriber before the publisher's earlier
-        writes are committed.
-        """
+    def _wait_until_answered(self, command: Command, argv: Argv) -> None:
+        """Defer a command, and all later ones, until the earlier ones have been answered."""
         self._defer(command, argv)
         self.call_when_answered(lambda: None)
 
@@ -508,12 +570,15 @@ class Dispatcher(Session):
         return self.resp == 2 and self.subscriptions is not None
 
 
-def last_write_in(runs: list[Run]) -> int:
-    """Return the position of the last write among the first few runs; 0 if there is none."""
-    position = min(len(runs), LOOKAHEAD_RUNS) - 1
-    while position > 0:
-        command = TABLE.get(runs[position][0][0][0])
-        if command is not None and command.flags & WRITE:
-            return position
-        position -= 1
-    return 0
+def _run_timed(handler: Handler, client: Dispatcher, argv: Argv) -> Reply:
+    """Run the handler of a connection command, and record its statistics."""
+    stats = client.node.command_stats
+    began = _clock()
+    reply = execute(handler, client, argv)
+    if reply is not LATER_UNTIMED:
+        stats.record_one(handler, argv, began, client)
+        if is_error(reply):
+            stats.fail(handler, argv)
+        if reply is not LATER and stats.on_replies is not None:
+            stats.on_replies([argv], [reply], client)
+    return reply

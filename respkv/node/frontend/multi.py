@@ -1,5 +1,6 @@
 """MULTI ... EXEC on one connection: queues the commands, and submits them as one transaction."""
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 from zlib import crc32
@@ -25,18 +26,18 @@ from respkv.errors import CommandError, CrossSlot, Discarded
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
+from respkv.node.frontend import held_messages
+from respkv.node.frontend.held_messages import PUBLISHES
 from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
-from respkv.replica.apply.client_handlers import Publication
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.batch import select_in_transaction
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts
-from respkv.semantics import SESSION_SEMANTICS
 from respkv.wire.reply import QUEUED, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -71,13 +72,14 @@ class Multi:
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
         self._selects = False  # a queued command is SELECT
         self._reads = False  # a queued data command is not a write
+        self._publishes = False  # a queued command is PUBLISH or SPUBLISH
         self._uses_index = False  # a queued command is INDEXED
 
     def begin(self, session: Session) -> None:
         """Start queueing commands, for MULTI."""
         session.transaction = Transaction(session)
         self.is_broken = self.runs_alone = self.needs_recheck = self._selects = self._reads = False
-        self._uses_index = False
+        self._uses_index = self._publishes = False
 
     def end(self, session: Session) -> None:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
@@ -163,7 +165,10 @@ class Multi:
             local = flags & CONNECTION != 0
             if session.tracking is not None:
                 command = node.tracking.with_tracking(session, command)
-            self.runs_alone |= runs_alone(command)
+            if command.name in PUBLISHES:
+                self._publishes = True
+            else:
+                self.runs_alone |= runs_alone(command)
             transaction.has_scripts |= flags & SCRIPT != 0 or command.name.startswith(b"SCRIPT|")
             if flags & INDEXED:
                 self._uses_index = True
@@ -232,11 +237,10 @@ class Multi:
             _run_indexed_as_user(session, transaction)
             transaction.is_speculative |= transaction.writes  # otherwise nothing is logged
         is_awaited = self.runs_alone
+        publish = self._hold_messages(session, transaction) if self._publishes else None
         if transaction.has_scripts:
-            if self.runs_alone and transaction.is_speculative and transaction.writes:
-                self._publish_with_scripts(transaction)
             is_awaited |= self._find_scripts(session, transaction)
-        if self.runs_alone and transaction.writes and _publishes_locally(transaction):
+        if self._publishes and transaction.writes and _publishes_locally(transaction):
             self._node.mode.expect_message(session)
         raws = self._raws if transaction.writes else []
         session.transaction = None
@@ -248,6 +252,8 @@ class Multi:
             router.submit_transaction(session, transaction, raws, argv, self._selects)
         if watches is not None:  # only now, as the replica looks them up in its table
             watches.release()
+        if publish is not None and isinstance(router, ClusterRouter):
+            router.call_in_order(session, publish)
         if self._selects or is_awaited:
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))
@@ -281,18 +287,23 @@ class Multi:
                 transaction.commands[position] = partial(_refuse, error), argv, True
         self._encode_again(transaction)
 
-    def _publish_with_scripts(self, transaction: Transaction) -> None:
-        """Make the queued messages leave with those of the scripts, where the scripts run."""
+    def _hold_messages(
+        self, session: Session, transaction: Transaction
+    ) -> Callable[[], None] | None:
+        """Keep the queued messages in order with the client's others; see `hold_queued`."""
         node = self._node
-        if node.cluster is not None and node.cluster.view.semantics < SESSION_SEMANTICS:
-            return
-        for position, (handler, argv, _) in enumerate(transaction.commands):
-            command = lookup(argv[0])
-            if command is None or command.name not in (b"PUBLISH", b"SPUBLISH"):
-                continue
-            if handler is (command.in_transaction or command.handler):  # else the ACL refuses it
-                handler = Publication(command.name == b"SPUBLISH", node.pubsub.receivers)
-                transaction.commands[position] = handler, argv, False
+        router = node.router
+        if transaction.has_scripts and transaction.is_speculative and transaction.writes:
+            held_messages.publish_with_scripts(node, transaction)
+        # A repeat must have the same replies in the log, whatever is pipelined with it.
+        elif transaction.ticket is None and held_messages.goes_with_scripts(node, session):
+            held_messages.publish_with_scripts(node, transaction)
+            transaction.is_speculative = True
+        elif not isinstance(router, ClusterRouter):
+            session.has_held_message = node.cluster is not None
+        if isinstance(router, ClusterRouter):
+            return held_messages.hold_queued(node, router, session, transaction)
+        return None
 
     def _find_scripts(self, session: Session, transaction: Transaction) -> bool:
         """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.

@@ -26,6 +26,7 @@ from respkv.commands.table import (
     Command,
     Handler,
     keys_of,
+    lookup,
     resolve,
 )
 from respkv.errors import CommandError, NeedsUpgrade, WrongArity
@@ -99,6 +100,24 @@ def is_mixed(argvs: list[Argv]) -> bool:
         return False
     client_id, name = first[1], first[ONCE_WORDS]
     return any(argv[ONCE_WORDS] != name or argv[1] != client_id for argv in argvs)
+
+
+def wrapped_flags(argvs: list[Argv]) -> list[int]:
+    """Return the flags of the known commands that a run wraps, without adjacent repetitions."""
+    flags: list[int] = []
+    name = b""
+    for argv in argvs:
+        if len(argv) > ONCE_WORDS and argv[ONCE_WORDS] != name:
+            name = argv[ONCE_WORDS]
+            command = lookup(name)
+            if command is not None:
+                flags.append(command.flags)
+    return flags
+
+
+def wrapped_calls(argvs: list[Argv]) -> list[Argv]:
+    """Return the calls that a run wraps, as they were sent; none if it has too few arguments."""
+    return [argv[ONCE_WORDS:] for argv in argvs if len(argv) > ONCE_WORDS]
 
 
 def wrapped_call(argv: Argv) -> Argv:

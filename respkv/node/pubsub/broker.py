@@ -112,10 +112,10 @@ class Relay(Protocol):
         """Note that a client has turned CLIENT TRACKING on."""
 
     def expect_message(self, publisher: Publisher) -> None:
-        """Note a transaction that writes, and for which this node publishes when it applies it."""
+        """Note a write for which this node publishes a message when it applies it."""
 
     def is_expected(self, publisher: Publisher) -> bool:
-        """Return whether such a transaction of this client may be in flight."""
+        """Return whether such a write of this client may be in flight."""
 
     def messages_lost(self) -> None:
         """Tell the peers that this node will never send the messages of a write that may commit."""

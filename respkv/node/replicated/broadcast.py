@@ -145,6 +145,12 @@ class Broadcaster:
 
     # --- commands of clients -----------------------------------------------------------------
 
+    def asks_peers(self, command: Command, argv: Argv) -> bool:
+        """Return whether `intercept` takes a command. CLIENT PAUSE awaits earlier ones too."""
+        if command.flags & SCRIPT:
+            return is_evalsha(command) and len(argv) > 1 and not self._node.scripts.knows(argv[1])
+        return command.name in BROADCAST_COMMANDS and command.name != b"CLIENT|PAUSE"
+
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:

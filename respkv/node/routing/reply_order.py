@@ -9,6 +9,7 @@ from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.core.blocked_call import BlockedClientCall
+from respkv.replica.pipeline import Pipeline
 from respkv.wire.reply import OK, OK_RESP, Reply, is_error
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
@@ -33,6 +34,11 @@ class PartitionClient(Client):
         self._clock = clock
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
+        self.whole_pipeline: Pipeline | None = None  # the connection's; `pipeline` is a part of it
+
+    def holds_message(self, publish: Callable[[], None]) -> bool:
+        """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
+        return self._reply_order.insert_behind_calls(self, OrderedCall(publish, False))
 
     @property
     def is_tracking(self) -> bool:
@@ -92,8 +98,16 @@ class PartitionClient(Client):
             self._reply_order.drain(self.connection)
 
 
-# The source of the next replies: a partition client and a count, or None and a ready reply.
-Awaited = tuple[PartitionClient | None, int, Encoded]
+class OrderedCall:
+    """Work that waits for the client's earlier replies, such as publishing a message."""
+
+    def __init__(self, run: Callable[[], None], is_command: bool) -> None:
+        self.run = run
+        self.is_command = is_command  # it replies; otherwise it completes an earlier command
+
+
+# The source of the next replies: a partition client and a count, or None and a reply or a call.
+Awaited = tuple[PartitionClient | None, int, Encoded | OrderedCall]
 
 
 class ReplyOrder:
@@ -110,6 +124,8 @@ class ReplyOrder:
         self.has_waited = False  # the hold has timed out: reply now, with or without a leader
         self.watches: list[Watched] = []  # the WATCH list that `watched_slots` belongs to
         self.watched_slots: set[int] = set()
+        self.written_partitions: list[int] = []  # by the pipeline that is being dispatched
+        self._calls = 0  # in `awaited`
         self._is_closed = False
 
     def expect(self, source: PartitionClient) -> None:
@@ -120,6 +136,25 @@ class ReplyOrder:
         else:
             order.append((source, 1, b""))
 
+    def add_call(self, call: OrderedCall) -> None:
+        """Run a call once all replies that are awaited now have been passed on."""
+        self.awaited.append((None, 1, call))
+        self._calls += 1
+
+    def insert_behind_calls(self, source: PartitionClient, call: OrderedCall) -> bool:
+        """Put a call before the next reply of `source`, unless no call is ahead of that reply."""
+        is_behind, buffered = False, len(source.replies)
+        for position, (each, count, reply) in enumerate(self.awaited if self._calls else []):
+            is_behind = is_behind or isinstance(reply, OrderedCall)
+            if each is source:
+                buffered -= count
+            if buffered < 0:
+                if is_behind:
+                    self.awaited.insert(position, (None, 1, call))
+                    self._calls += 1
+                return is_behind
+        return False
+
     def forget_last(self) -> None:
         """Undo the last `expect`."""
         source, count, _ = self.awaited.pop()
@@ -128,13 +163,14 @@ class ReplyOrder:
 
     def drain(self, connection: Session) -> None:
         """Pass the connection all replies that are ready, up to the first missing one."""
-        if self._is_closed:
+        if self._is_closed and not self._calls:
             return
         order = self.awaited
         if len(order) == 1:  # the usual case needs no copy
             source, count, _ = order[0]
             if source is not None and len(source.replies) == count:
                 order.pop()
+                source.keep_replies()
                 replies, source.replies = source.replies, []
                 connection.append_encoded(replies)
                 connection.send_replies()
@@ -143,7 +179,14 @@ class ReplyOrder:
         done = 0
         broken = False
         for source, count, reply in order:
-            if source is None:
+            if source is not None:
+                source.keep_replies()
+            if isinstance(reply, OrderedCall):
+                connection.append_encoded(out)
+                out = []
+                self._calls -= 1
+                reply.run()
+            elif source is None:
                 out.append(reply)
             elif len(source.replies) > count:
                 out += source.replies[:count]
@@ -163,12 +206,24 @@ class ReplyOrder:
             del order[:done]
         connection.append_encoded(out)
         if broken:
-            order.clear()
+            self._drop_awaited()
             connection.close_unknown()
+        elif self._is_closed and not self._calls:
+            order.clear()
         connection.send_replies()
 
+    def _drop_awaited(self) -> None:
+        dropped, self.awaited, self._calls = self.awaited, [], 0
+        for _, _, call in dropped:
+            if isinstance(call, OrderedCall) and not call.is_command:
+                call.run()
+
     def close(self) -> None:
-        """Release the partition clients of a closed connection, which breaks a reference cycle."""
+        """Release the partition clients of a closed connection, which breaks a reference cycle.
+
+        The waiting calls still run in their turn.
+        """
         self._is_closed = True
         self.partition_clients.clear()
-        self.awaited.clear()
+        if not self._calls:
+            self.awaited.clear()

@@ -36,13 +36,14 @@ from respkv.node.routing.keys_fan_out import keys_of_partition
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.remote_libraries import RemoteLibraries
-from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
+from respkv.node.routing.reply_order import OrderedCall, PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
+from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.semantics import LEADER_RPC_SEMANTICS
@@ -113,6 +114,29 @@ class ClusterRouter:
             if not connection.replies:
                 self._runtime.replies_ready(connection)
             connection.reply(reply)
+
+    def answer_in_order(
+        self, connection: Session, handler: Callable[[Any, Argv], Reply], argv: Argv
+    ) -> None:
+        """Reply with `handler(connection, argv)`, called once the earlier commands are answered."""
+        reply_order = self._reply_order(connection)
+        if reply_order.awaited:
+            reply_order.add_call(OrderedCall(partial(_reply_with, connection, handler, argv), True))
+        else:
+            self.answer(connection, execute(handler, connection, argv))
+
+    def call_in_order(self, connection: Session, call: Callable[[], None]) -> None:
+        """Invoke `call` once the client's commands so far are answered; later ones do not wait."""
+        reply_order = self._reply_order(connection)
+        if reply_order.awaited:
+            reply_order.add_call(OrderedCall(call, False))
+        else:
+            call()
+
+    def expect_writes(self, connection: Session, slots: list[int]) -> None:
+        """Record where a pipeline writes: its reads in other partitions need no entry."""
+        partitions = [self._partition_of_slot[slot] for slot in slots if slot != UNROUTED]
+        self._reply_order(connection).written_partitions = partitions
 
     def submit_write(
         self, connection: Session, command: Command, argvs: list[Argv], raw: bytes
@@ -500,6 +524,10 @@ class ClusterRouter:
         """Return the partition client for a replica, and record it as the next reply's source."""
         source = self._partition_client(connection, reply_order, replica.partition)
         reply_order.expect(source)
+        whole = connection.pipeline
+        if source.whole_pipeline is not whole:
+            source.whole_pipeline = whole
+            source.pipeline = None if whole is None else _part_of(whole, reply_order, source)
         return source
 
     # --- commands that do not run now ---------------------------------------------------------
@@ -673,6 +701,18 @@ class ClusterRouter:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is not None:
             reply_order.drain(connection)
+
+
+def _part_of(whole: Pipeline, reply_order: ReplyOrder, source: PartitionClient) -> Pipeline:
+    part = Pipeline(whole.is_short, whole.size)
+    part.reads_before_write = (
+        whole.reads_before_write and source.partition in reply_order.written_partitions
+    )
+    return part
+
+
+def _reply_with(connection: Session, handler: Callable[[Any, Argv], Reply], argv: Argv) -> None:
+    connection.reply(execute(handler, connection, argv))
 
 
 def _needs_slot_map(command: Command, argv: Argv) -> bool:

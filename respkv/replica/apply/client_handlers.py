@@ -58,9 +58,9 @@ def tracking_of(handler: Handler, argv: Argv) -> Track | None:
 
 
 class Publication:
-    """PUBLISH or SPUBLISH in a transaction with scripts.
+    """PUBLISH or SPUBLISH in a transaction or a pipeline with scripts.
 
-    It publishes as a script does, so that all messages of the transaction keep their order.
+    It publishes as a script does, so that all messages of the client keep their order.
     `receivers` counts the subscribers of a channel.
     """
 

@@ -30,7 +30,9 @@ from respkv.wire.run import encode_command
 
 _ITEM: Final = b"RESPKV.ITEM"
 _TRANSACTION: Final = b"RESPKV.TRANSACTION"
-_TRACKING: Final = b"TRACKING"  # the optional last word of an item's header
+# The optional last words of an item's header, in this order. Older leaders ignore the second.
+_TRACKING: Final = b"TRACKING"
+_SAME_CLIENT: Final = b"SAME"  # as that of the previous item
 RESULTS_BYTES_MAX: Final = 64 << 20  # of one batch
 TOO_LONG: Final = (
     b"ERR the script has run, but its reply is longer than 64 MiB and cannot be forwarded: "
@@ -67,6 +69,7 @@ def encode_items(items: list[Item], may_track: bool) -> bytes:
     `may_track`: the leader can report changes.
     """
     parts: list[bytes] = []
+    previous: object = None
     for client, handler, argvs, db, kind, principal in items:
         if kind == LOCAL:
             continue
@@ -82,6 +85,9 @@ def encode_items(items: list[Item], may_track: bool) -> bytes:
         words = [name, b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
         if may_track and client is not None and client.is_tracking:
             words.append(_TRACKING)
+        if client is not None and client is previous:
+            words.append(_SAME_CLIENT)
+        previous = client
         parts.append(encode_command(words))
         parts += watches
         parts += map(encode_command, argvs)
@@ -112,6 +118,7 @@ def read_items(payload: bytes, batch: Batch) -> None:
                 is_tracking = len(argv) > 6 and argv[6] == _TRACKING
                 batch.reports_changes |= is_tracking
                 batch.versions.append(resp)
+                batch.continues.append(_SAME_CLIENT in argv[6:])
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
                 called = [[b"EXEC"]] if transaction else []
@@ -260,6 +267,8 @@ class Results:
         if kind == QUEUED and isinstance(handler, Transaction):
             handler.is_repeat = timeout_ms != 0
             return [handler.finish_with(replies, db)], None
+        if isinstance(handler, Publication) and not isinstance(replies[0], CommandError):
+            return [handler.reply(item[2][0])], None
         return replies, None
 
     def _reply(self) -> Reply:

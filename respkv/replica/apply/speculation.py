@@ -8,6 +8,7 @@ rebuilt.
 """
 
 from collections.abc import Callable
+from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply, caller
 from respkv.keyspace.blocked import BlockedCallId
@@ -17,11 +18,13 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
+from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
 from respkv.semantics import LOG_TIME_SEMANTICS
 from respkv.wire.reply import Reply, frozen, is_error
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
+OVERFLOW_BYTES_MAX: Final = 1 << 20  # that a full entry takes to complete a pipeline
 
 
 class Outcome:
@@ -107,10 +110,13 @@ class Speculation:
         keyspace = self._keyspace
         keyspace.context.publish = self._publish
         try:
-            for item in self.batch.items:
+            extra_items = 0
+            for position, item in enumerate(self.batch.items):
                 # RESPKV.CALLER must be in the same entry as the blocking command before it.
                 if self.effects.bytes >= self._entry_bytes_max and item[1] is not caller:
-                    break
+                    extra_items += 1
+                    if extra_items >= COMMANDS_MAX or not self._completes_pipeline(position):
+                        break
                 self._outcome = Outcome(item)
                 self.outcomes.append(self._outcome)
                 if item[4] != LOCAL:  # LOCAL items run when their reply is due
@@ -119,6 +125,11 @@ class Speculation:
         finally:
             keyspace.context.effects = keyspace.context.publish = None
             keyspace.context.applying = False
+
+    def _completes_pipeline(self, position: int) -> bool:
+        """Return whether a full entry takes an item: a failover could come before the next entry."""
+        has_room = self.effects.bytes < self._entry_bytes_max + OVERFLOW_BYTES_MAX
+        return has_room and self.batch.continues_client(position)
 
     def _run_item(self, item: Item) -> None:
         client, handler, argvs, db, kind, principal = item

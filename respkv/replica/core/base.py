@@ -21,6 +21,7 @@ from respkv.replica.batch import (
     Argv,
     Batch,
     Handler,
+    is_plain_read,
     is_script,
 )
 from respkv.replica.client import Client
@@ -30,6 +31,7 @@ from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
 from respkv.replica.core.routing import FORWARDING, REROUTING, Routing
 from respkv.replica.log_writer import LogClient, LogWriter
+from respkv.replica.pipeline import Pipeline
 from respkv.replica.runtime import Peers, Runtime
 from respkv.semantics import PRINCIPAL_SEMANTICS
 from respkv.wire.reply import Reply
@@ -201,12 +203,17 @@ class ReplicaBase(LogClient):
         client.barriers -= 1
         while client.held and not client.barriers:
             held, client.held = client.held, []
-            selected_db = client.db
-            for position, (db, submit) in enumerate(held):
-                client.db = db
+            selected_db, current = client.db, client.pipeline
+            for position, (db, pipeline, submit) in enumerate(held):
+                client.db, client.pipeline = db, pipeline
                 submit()
-                client.db = selected_db
-                if client.barriers:
+                client.db, client.pipeline = selected_db, current
+                # The reads of one pipeline share a round.
+                if client.barriers and (
+                    client.held
+                    or position + 1 == len(held)
+                    or not self.read_queue.ends_with(held[position + 1][1])
+                ):
                     # Submissions that this one deferred are in `client.held`; the rest follows.
                     client.held.extend(held[position + 1 :])
                     break
@@ -219,10 +226,7 @@ class ReplicaBase(LogClient):
         """Add an item to the current batch; `db` defaults to the client's database."""
         batch = self.proposals.current
         if kind in (READ, AWAITED_READ) and argvs[0]:
-            is_speculative = is_script(argvs)
-            if self.leading_term == 0 and is_speculative != batch.is_speculative and batch.items:
-                batch = self._seal_batch()
-            batch.is_speculative |= is_speculative
+            batch = self._batch_for_read(None if client is None else client.pipeline, argvs)
         if client is not None:
             is_replayed = kind in (LOGGED, COMPOSED) and not batch.is_speculative
             principal = batch.principal if is_replayed else client.principal
@@ -235,6 +239,41 @@ class ReplicaBase(LogClient):
         if len(batch.items) == 1:
             batch.since = self.keyspace.node.command_stats.clock()
         self.log_writer.touch(self)
+
+    def _batch_for_read(self, pipeline: Pipeline | None, argvs: list[Argv]) -> Batch:
+        """Return the batch that a read joins. The leader runs all of a follower's speculative one."""
+        is_speculative = is_script(argvs)
+        if pipeline is not None and pipeline.is_short:
+            self._admit_pipeline(pipeline)
+            if self.leading_term == 0 and (
+                pipeline.has_scripts or self.proposals.current.is_speculative
+            ):
+                is_speculative = is_speculative or is_plain_read(argvs)
+        if is_speculative:
+            return self._speculative_batch()
+        batch = self.proposals.current
+        if self.leading_term == 0 and batch.is_speculative and batch.items:
+            return self._seal_batch()
+        return batch
+
+    def _speculative_batch(self) -> Batch:
+        """Make the current batch speculative, and return it."""
+        batch = self.proposals.current
+        if self.leading_term == 0 and not batch.is_speculative and batch.has_reads():
+            batch = self._seal_batch()
+        batch.is_speculative = True
+        return batch
+
+    def _admit_pipeline(self, pipeline: Pipeline) -> None:
+        """Before a short pipeline's first item, seal a batch that could not take all of them."""
+        batch = self.proposals.current
+        if pipeline.batch_serial == batch.serial:
+            return
+        if self.leading_term == 0 and batch.items and pipeline.has_scripts != batch.is_speculative:
+            has_reads = batch.has_reads() if pipeline.has_scripts else pipeline.has_reads
+            if has_reads:
+                batch = self._seal_batch()
+        pipeline.batch_serial = batch.serial
 
     def log_client_context(self, client: Client) -> None:
         """Log SELECT and RESPKV.AUTHOR if the database or the principal has changed."""

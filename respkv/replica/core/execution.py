@@ -1,6 +1,7 @@
 """Executes batches: when their entry is applied, or speculatively, before it is logged."""
 
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
@@ -29,6 +30,7 @@ from respkv.replica.batch import (
     RUNNING,
     Argv,
     Batch,
+    Handler,
     Item,
 )
 from respkv.replica.client import Client
@@ -40,7 +42,7 @@ from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import Reply
+from respkv.wire.reply import Reply, SteppedReply, frozen
 
 SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a sole voter
 
@@ -99,6 +101,8 @@ class Executor:
                     keyspace.context.position += 1
                 if ends is not None:
                     ends.append(keyspace.node.command_stats.clock())
+            if not logged and type(replies[0]) is SteppedReply and _writes_later(items, argvs):
+                replies = [frozen(reply) for reply in replies]
             keyspace.node.command_stats.record(
                 handler, argvs, len(replies), began, client, ends, replies
             )
@@ -249,6 +253,7 @@ class Executor:
         rest.items, rest.is_speculative = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(speculation.outcomes) :]
+            rest.continues = batch.continues[len(speculation.outcomes) :]
             rest.reports_changes = batch.reports_changes
         replica.proposals.insert_rest(batch, rest)
         return False
@@ -268,34 +273,38 @@ class Executor:
         """Answer the waiting reads and the current batch with BUSY."""
         # A client with a command in the running batch gets its other replies after that one.
         behind = {id(item[0]) for batch in replica.proposals.sealed for item in batch.items}
-        for item in replica.read_queue.pop_all():
-            client, _, argvs, *_ = item
-            if client is None or id(client) in behind:
-                replica.read_queue.add(item, replica.proposals.current.serial - 1)
+        for read in replica.read_queue.pop_all():
+            if id(read[0]) in behind:
+                replica.read_queue.add(read, replica.proposals.current.serial - 1)
             else:
-                self._refuse_as_busy(replica, client, argvs)
-                replica.release_barrier(client)
+                self._refuse_as_busy(replica, read[0], read[1], read[2], read[4])
+                replica.release_barrier(read[0])
         batch = replica.proposals.current
         items, batch.items, batch.is_speculative = (
             batch.items,
             [],
             True,
         )  # the payload still has them
+        awaiting: list[Client] = []  # their held commands come after all their items
         for item in items:
             client, handler, argvs, _, kind, _ = item
             if client is None or id(client) in behind:
                 batch.items.append(item)
                 continue
-            if kind == LOCAL:
-                replica.reply_all(client, [execute(handler, client, argv) for argv in argvs])
-            else:
-                self._refuse_as_busy(replica, client, argvs)
+            self._refuse_as_busy(replica, client, handler, argvs, kind)
             client.batch_serial = 0
             if kind == AWAITED_READ:
-                replica.release_barrier(client)
+                awaiting.append(client)
+        for client in awaiting:
+            replica.release_barrier(client)
 
-    def _refuse_as_busy(self, replica: ReplicaBase, client: Client, argvs: list[Argv]) -> None:
-        replica.reply_all(client, [refusal_of(argv, replica.refusals.busy) for argv in argvs])
+    def _refuse_as_busy(
+        self, replica: ReplicaBase, client: Client, handler: Handler, argvs: list[Argv], kind: int
+    ) -> None:
+        if kind == LOCAL:
+            replica.reply_all(client, [execute(handler, client, argv) for argv in argvs])
+        else:
+            replica.reply_all(client, [refusal_of(argv, replica.refusals.busy) for argv in argvs])
 
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Send the messages, replies and invalidations of a speculation that is now committed."""
@@ -304,7 +313,9 @@ class Executor:
         for outcome in speculation.outcomes:
             client = outcome.item[0]
             for channel, message, to_shard in outcome.messages:
-                notifier.publish(channel, message, to_shard)
+                publish = partial(notifier.publish, channel, message, to_shard)
+                if client is None or not client.holds_message(publish):
+                    publish()
                 replica.log_writer.touch(replica)  # a follower's commit notice has waited for this
             if client is not None:
                 self._answer(replica, client, outcome, speculation.index)
@@ -368,6 +379,17 @@ class Executor:
                 break  # the rest is in a later entry
             done += 1
         del items[:done]
+
+
+def _writes_later(items: list[Item], argvs: list[Argv]) -> bool:
+    """Return whether a write of the same client follows the item with these commands."""
+    client: Client | None = None
+    for item in items:
+        if item[2] is argvs:
+            client = item[0]
+        elif client is not None and item[0] is client and item[4] in (LOGGED, COMPOSED):
+            return True
+    return False
 
 
 def may_run_ahead(batch: Batch) -> bool:

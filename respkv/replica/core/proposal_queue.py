@@ -77,7 +77,7 @@ class ProposalQueue:
         """Split the unproposed batches that mix reads and scripts, before they are forwarded.
 
         Only a leader collects such batches. The next leader would run the whole of a batch with
-        scripts, but reads are answered on this node.
+        scripts, but most reads are answered on this node.
         """
         mixed = [
             batch
@@ -88,10 +88,13 @@ class ProposalQueue:
             and batch.has_reads()
         ]
         for batch in mixed:
+            parts = batch.split_reads_from_scripts()
+            if len(parts) == 1 and parts[0].is_speculative:
+                continue
             position = self.sealed.index(batch)
             del self.sealed[position]
             self.pending_bytes -= batch.payload_bytes
-            for part in reversed(batch.split_reads_from_scripts()):
+            for part in reversed(parts):
                 self._insert(position, part)
 
     def take_refused(self) -> list[Batch]:

@@ -1,11 +1,12 @@
 """The read path: linearizable reads on a sole voter, under a lease, by ReadIndex or in a batch."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from respkv.commands.routing import count_cross_slot
-from respkv.commands.table import Command
+from respkv.commands.table import WRITE, Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.errors import (
     CommandError,
@@ -17,16 +18,17 @@ from respkv.errors import (
     TryAgain,
 )
 from respkv.replica.admission import refusal_of
-from respkv.replica.apply.transaction import checked, execute
+from respkv.replica.apply.transaction import Transaction, checked, execute
 from respkv.replica.apply.watch import Watch, WatchList
-from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
+from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, is_plain_read, replying
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase, ReplicaParts
 from respkv.replica.core.expiry import Expirer
+from respkv.replica.pipeline import AnsweredRead, Pipeline
 from respkv.replica.principal import Principal
 from respkv.semantics import PAIR_ROUNDS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import Reply
+from respkv.wire.reply import EncodedReply, Reply
 
 LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; send READWRITE"
 # A voter counts its promise not to vote in ticks, and the first tick may come at once. Its clock
@@ -66,7 +68,10 @@ class ReadPath(ReplicaBase):
         """Answer a run of a read-only command: linearizable, and after the client's writes."""
         if self.routing.forwards_writes and command.has_several_keys:
             count_cross_slot(self.keyspace.node, command, argvs)
-        handler = command.handler
+        handler, pipeline = command.handler, client.pipeline
+        if pipeline is not None and pipeline.reads_before_write and self._may_join_write():
+            self._submit_read(client, handler, argvs)
+            return
         if (
             not self.state.reads_without_quorum
             or client.barriers
@@ -123,7 +128,15 @@ class ReadPath(ReplicaBase):
             return 0
         if answered:
             stats.record(handler, argvs, answered, began, client, ends, replies)
-            self.reply_all(client, replies)
+            pipeline = client.pipeline
+            if pipeline is not None and pipeline.is_short and not self._is_next_in_log():
+                reads = argvs if answered == len(argvs) else argvs[:answered]
+                record = AnsweredRead(handler, reads, db, len(client.replies))
+                pipeline.answered.append(record)
+                self.reply_all(client, replies)
+                record.end = len(client.replies)
+            else:
+                self.reply_all(client, replies)
         if keyspace.local.changed:
             self.notify_changes(client)
         if keyspace.local.seen_expired and answered == len(argvs):
@@ -175,14 +188,27 @@ class ReadPath(ReplicaBase):
 
     def answer(self, client: Client, reply: Reply) -> None:
         """Send a reply that is already known, after those to the client's earlier commands."""
-        if client.barriers:
-            client.hold(partial(self.answer, client, reply))
-        elif client.batch_serial <= self.proposals.done_serial:
+        if client.barriers or client.batch_serial > self.proposals.done_serial:
+            self.answer_in_order(client, replying(reply), [])
+        else:
             if not client.replies:
                 self.runtime.replies_ready(client)
             client.reply(reply)
+
+    def answer_in_order(self, client: Client, handler: Handler, argv: Argv) -> None:
+        """Reply with `handler(client, argv)`, called once the earlier commands are answered."""
+        if not client.barriers:
+            self._run_local(client, handler, [argv])
+        elif not client.held and self.read_queue.ends_with(client.pipeline):
+            self._await_round(client, handler, [argv], LOCAL)  # so the next read joins it too
         else:
-            self.join_batch(client, replying(reply), [[]], LOCAL)
+            client.hold(partial(self.answer_in_order, client, handler, argv))
+
+    def _run_local(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
+        if client.batch_serial > self.proposals.done_serial:
+            self.join_batch(client, handler, argvs, LOCAL)
+        else:
+            self.reply_all(client, [execute(handler, client, argv) for argv in argvs])
 
     def answer_after_batch(self, client: Client) -> None:
         """Hold the client's next reply until everything submitted so far is applied."""
@@ -199,6 +225,7 @@ class ReadPath(ReplicaBase):
     def _submit_read(
         self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool = False
     ) -> None:
+        kind, pipeline = AWAITED_READ if awaited else READ, client.pipeline
         if client.held:
             client.hold(partial(self._submit_read, client, handler, argvs, awaited))
         elif self.refusals.busy:
@@ -206,12 +233,14 @@ class ReadPath(ReplicaBase):
                 self.answer(client, refusal_of(argv, self.refusals.busy))
         elif self.redirects:
             self._redirect_all(client, argvs)
+        elif pipeline is not None and not awaited and self._belongs_in_batch(client, pipeline):
+            self._read_with_writes(client, pipeline, handler, argvs)
         elif (
             client.reads_followers and self.routing.forwards_writes and self.follows and not awaited
         ):
             self.submit_stale_read(client, handler, argvs)
         elif client.barriers:
-            self._await_round(client, handler, argvs, awaited)
+            self._await_round(client, handler, argvs, kind)
         elif client.batch_serial == self.proposals.current.serial:
             # The client has a write in this batch: the read runs after it, and is not logged.
             self._read_in_batch(client, handler, argvs, client.db, awaited)
@@ -221,11 +250,78 @@ class ReadPath(ReplicaBase):
             and not self.is_ahead
         ):
             self._read_now(client, handler, argvs, client.db, awaited)
-        elif client.write_follows and not (awaited or self.refusals.flags):
-            # The commit of that write confirms the read as well, which saves a round.
+        elif pipeline is not None and pipeline.answered:  # the lease has ended midway
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         else:
-            self._await_round(client, handler, argvs, awaited)
+            self._await_round(client, handler, argvs, kind)
+
+    def _is_next_in_log(self) -> bool:
+        """Return whether a write submitted now is certain to follow the applied state directly."""
+        return self.is_sole_voter and not (self.proposals.current.items or self.proposals.sealed)
+
+    def _may_join_write(self) -> bool:
+        """Return whether a read must join the batch to stay with a write behind it, and can."""
+        return not (self._is_next_in_log() or self.refusals.flags & WRITE)
+
+    def _belongs_in_batch(self, client: Client, pipeline: Pipeline) -> bool:
+        """Return whether the current batch has, or will have, other commands of this pipeline."""
+        if pipeline.reads_before_write and self._may_join_write():
+            return True
+        serial = self.proposals.current.serial
+        return pipeline.batch_serial == serial == client.batch_serial and not client.barriers
+
+    def _read_with_writes(
+        self, client: Client, pipeline: Pipeline, handler: Handler, argvs: list[Argv]
+    ) -> None:
+        """Add a read to the batch of its pipeline's writes, whose commit confirms it."""
+        if client.barriers and not self._batch_waiting_reads(client):
+            client.hold(partial(self._submit_read, client, handler, argvs))
+        elif pipeline.is_short and not self._make_room(client, pipeline):
+            submit = partial(self._submit_read, client, handler, argvs)
+            self._apply_backpressure(client, pipeline.size, 0, submit)
+        else:
+            self.join_batch(client, handler, argvs, READ)
+
+    def _make_room(self, client: Client, pipeline: Pipeline) -> bool:
+        """Admit all of a short pipeline into the current batch; return False if it must wait."""
+        raise NotImplementedError
+
+    def _apply_backpressure(
+        self,
+        client: Client,
+        size: int,
+        cost: int,
+        submit: Callable[[], None],
+        is_due: Callable[[], bool] | None = None,
+    ) -> None:
+        """Hold a submission, and the client's later ones, until there is room for it."""
+        raise NotImplementedError
+
+    def _repeat_in_batch(self, client: Client, pipeline: Pipeline) -> None:
+        """Take back the replies to a pipeline's reads, and add those reads to the batch.
+
+        The rest of the pipeline needs the batch, and other clients' writes may be ahead of that.
+        """
+        reads, pipeline.answered = pipeline.answered, []
+        first = len(reads)
+        while first and _may_repeat(reads[first - 1]):
+            first -= 1
+        if first == len(reads):
+            return
+        offset = at = reads[first].start
+        pieces = [piece for piece in client.replies[offset:] if type(piece) is bytes]
+        if offset + len(pieces) != len(client.replies):
+            return  # one of the replies is streamed
+        del client.replies[offset:]
+        for read in reads[first:]:
+            self._send_after_batch(client, pieces[at - offset : read.start - offset])
+            self.join_batch(client, read.handler, read.argvs, READ, read.db)
+            at = read.end
+        self._send_after_batch(client, pieces[at - offset :])
+
+    def _send_after_batch(self, client: Client, pieces: list[bytes]) -> None:
+        for piece in pieces:
+            self.join_batch(client, replying(EncodedReply(piece)), [[]], LOCAL)
 
     def _is_confirmed(self, client: Client) -> bool:
         """Return whether all writes acknowledged before the client's requests arrived are applied.
@@ -243,14 +339,20 @@ class ReadPath(ReplicaBase):
         """
         if client.held or self.refusals.flags or self.redirects:
             return False
-        for _, handler, argvs, db, _, _ in self.read_queue.pop_latest(client):
+        current = client.pipeline
+        for _, handler, argvs, db, kind, pipeline in self.read_queue.pop_latest(client):
             client.barriers -= 1
-            self.join_batch(client, handler, argvs, READ, db)
+            client.pipeline = pipeline
+            self.join_batch(client, handler, argvs, kind, db)
+        client.pipeline = current
         return client.barriers == 0
 
     def _read_in_batch(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
     ) -> None:
+        pipeline = client.pipeline
+        if pipeline is not None and pipeline.answered:
+            self._repeat_in_batch(client, pipeline)
         if awaited:
             client.barriers += 1
         self.join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
@@ -297,14 +399,11 @@ class ReadPath(ReplicaBase):
         self.lease_reads += 1
         return True
 
-    def _await_round(
-        self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool
-    ) -> None:
-        kind = AWAITED_READ if awaited else READ
+    def _await_round(self, client: Client, handler: Handler, argvs: list[Argv], kind: int) -> None:
         if not self.read_queue.has_unassigned():
             self.read_queue.since = self.keyspace.node.command_stats.clock()
         self.read_queue.add(
-            (client, handler, argvs, client.db, kind, client.principal), client.batch_serial
+            (client, handler, argvs, client.db, kind, client.pipeline), client.batch_serial
         )
         client.barriers += 1
         self.log_writer.touch(self)
@@ -335,18 +434,18 @@ class ReadPath(ReplicaBase):
             round_ = self.read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
-            self.keyspace.node.command_stats.record_wait(
-                "read", count_commands(round_.items), round_.since
-            )
-            for client, handler, argvs, db, kind, _ in round_.items:
-                if client is None:
-                    continue
-                awaited = kind == AWAITED_READ
-                if client.batch_serial > self.proposals.done_serial or self.state.is_lost:
+            self.keyspace.node.command_stats.record_wait("read", round_.count_reads(), round_.since)
+            for client, handler, argvs, db, kind, pipeline in round_.items:
+                awaited, current = kind == AWAITED_READ, client.pipeline
+                client.pipeline = pipeline
+                if kind == LOCAL:
+                    self._run_local(client, handler, argvs)
+                elif client.batch_serial > self.proposals.done_serial or self.state.is_lost:
                     # An earlier read of this client waits for log time to move: stay behind it.
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:
                     self._read_now(client, handler, argvs, db, awaited)
+                client.pipeline = current
                 self.release_barrier(client)
 
     def _move_reads_to_batch(self) -> None:
@@ -354,9 +453,12 @@ class ReadPath(ReplicaBase):
 
         Confirmed reads move too, so that no later read of the same client overtakes an earlier one.
         """
-        for client, handler, argvs, db, _, _ in self.read_queue.pop_all():
-            if client is not None:
-                self.join_batch(client, handler, argvs, AWAITED_READ, db)
+        for client, handler, argvs, db, kind, pipeline in self.read_queue.pop_all():
+            current, client.pipeline = client.pipeline, pipeline
+            if kind == LOCAL:
+                client.barriers -= 1  # never the last: a read of its pipeline precedes it
+            self.join_batch(client, handler, argvs, LOCAL if kind == LOCAL else AWAITED_READ, db)
+            client.pipeline = current
 
     def _redirect_all(self, client: Client, argvs: list[Argv]) -> None:
         """Redirect the client to the leader, as soon as one is known."""
@@ -367,3 +469,11 @@ class ReadPath(ReplicaBase):
             client.hold(lambda: self._redirect_all(client, argvs))
         else:
             self.join_batch(client, self._redirecting(client), argvs, READ)
+
+
+def _may_repeat(read: AnsweredRead) -> bool:
+    """Return whether running a read again has no effect that a client could notice."""
+    handler = read.handler
+    if isinstance(handler, Transaction):
+        return not any([is_local for _, _, is_local in handler.commands])
+    return is_plain_read(read.argvs)

@@ -41,11 +41,13 @@ from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.reads import ReadPath
 from respkv.replica.node_storage import AMPLE
+from respkv.replica.pipeline import Pipeline
 from respkv.replica.prefetch import refusal_for_read_error
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is sent alone
+PIPELINE_COST_MAX: Final = 16 << 20  # beyond this cost in flight, a short pipeline is divided
 
 
 class WritePath(ReadPath):
@@ -77,7 +79,13 @@ class WritePath(ReadPath):
             else:
                 self._refuse_write(client, command, argvs, raw, command.flags)
             return
-        if self._is_full(len(raw)):
+        pipeline = _short_pipeline(client)
+        if pipeline is not None:
+            if not self._make_room(client, pipeline):
+                submit = partial(self.submit_write, client, command, argvs, raw)
+                self._refuse(client, argvs, 0, pipeline.size, submit)
+                return
+        elif self._is_full(len(raw)):
             self._refuse_write(client, command, argvs, raw, 0)
             return
         if self.keyspace.node.refuses_huge and self._refuses_huge(client, command, argvs):
@@ -91,12 +99,10 @@ class WritePath(ReadPath):
             self._record_cost(client.db, argvs[0][command.inner_at + 1], UNPACKED_FACTOR * len(raw))
         self._blocked.log_saved_unblocks(self)
         batch = self.proposals.current
-        if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
+        if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload and pipeline is None:
             batch = self._seal_batch()
         if command.flags & SPECULATIVE and command.is_speculative(argvs):
-            if self.leading_term == 0 and batch.has_reads():
-                batch = self._seal_batch()
-            batch.is_speculative = True
+            batch = self._speculative_batch()
             batch.items.append(
                 (client, command.handler, argvs, client.db, COMPOSED, client.principal)
             )
@@ -146,12 +152,17 @@ class WritePath(ReadPath):
             self.answer(client, Discarded(HugeCommand.default_text))
             return
         size = sum(len(raw) for raw in raws)
-        if self.refusals.flags & WRITE or self._is_full(size):
+        pipeline = _short_pipeline(client)
+        if pipeline is not None and size > pipeline.size + ENTRY_BYTES_MAX:
+            pipeline = None  # most of the transaction was queued earlier
+        if self.refusals.flags & WRITE or (
+            self._is_full(size) if pipeline is None else not self._make_room(client, pipeline)
+        ):
             self._refuse(
                 client,
                 [argv],
                 WRITE,
-                size,
+                size if pipeline is None else pipeline.size,
                 partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
             )
             return
@@ -163,17 +174,11 @@ class WritePath(ReadPath):
         ):
             return
         self._blocked.log_saved_unblocks(self)
-        if (
-            self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
-            and self.proposals.current.payload
-        ) or (
-            self.leading_term == 0
-            and transaction.is_speculative
-            and self.proposals.current.has_reads()
-        ):
-            self._seal_batch()
         batch = self.proposals.current
-        batch.is_speculative |= transaction.is_speculative
+        if batch.payload_bytes + size > ENTRY_BYTES_MAX and batch.payload and pipeline is None:
+            batch = self._seal_batch()
+        if transaction.is_speculative:
+            batch = self._speculative_batch()
         self.log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
         if transaction.ticket is not None:
@@ -186,6 +191,19 @@ class WritePath(ReadPath):
         if changes_db:
             batch.payload_db = -1
         self.join_batch(client, transaction, [argv], COMPOSED)
+
+    def _make_room(self, client: Client, pipeline: Pipeline) -> bool:
+        if pipeline.answered:
+            self._repeat_in_batch(client, pipeline)
+        batch = self.proposals.current
+        if pipeline.batch_serial == batch.serial:
+            return True
+        if self._is_full(pipeline.size) or not self._has_cost_budget(0):
+            return False
+        if batch.payload_bytes + pipeline.size > ENTRY_BYTES_MAX and batch.payload:
+            self._seal_batch()
+        self._admit_pipeline(pipeline)
+        return True
 
     def _refuses_huge(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
         """Return whether a run contains a huge command; if so, the whole run has been handled."""
@@ -296,7 +314,9 @@ class WritePath(ReadPath):
             self._submit_each(client, command, argvs)
             return False
         cost, key = self._cost_estimator.estimate(self.keyspace, client.db, command, argvs[0])
-        if not self._has_cost_budget(cost):
+        if not self._has_cost_budget(cost) and (
+            _short_pipeline(client) is None or self.proposals.pending_cost() > PIPELINE_COST_MAX
+        ):
             self._apply_backpressure(
                 client, len(raw), cost, lambda: self.submit_write(client, command, argvs, raw)
             )
@@ -379,3 +399,8 @@ class WritePath(ReadPath):
                 return
             waiting.pop(0)
             self.release_barrier(client)
+
+
+def _short_pipeline(client: Client) -> Pipeline | None:
+    pipeline = client.pipeline
+    return pipeline if pipeline is not None and pipeline.is_short else None

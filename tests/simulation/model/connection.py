@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
     from tests.simulation.workloads.clients import SimulatedClient
 
-DROPPED, DELIVERED, EXEC = 0, 1, 2  # how a reply is handled
+DROPPED, DELIVERED, EXEC, COLLECTED, LAST_COLLECTED = range(5)  # how a reply is handled
 
 
 class ObservedConnection(Connection):
@@ -62,6 +62,7 @@ class SimulatedConnection:
         self._reply_kinds: deque[int] = deque()
         self._reader = hiredis.Reader()
         self._db = 0
+        self._collected: list[Any] = []
         self._queueing_error: CommandError | None = None
 
     # --- requests ------------------------------------------------------------------------------
@@ -95,6 +96,13 @@ class SimulatedConnection:
         for argv in commands:
             self._send(DROPPED, argv)
         self._send(EXEC, [*once, b"EXEC"])
+
+    def pipeline(self, db: int, commands: list[list[bytes]]) -> None:
+        """Send commands without MULTI; the client receives one list of their replies."""
+        self._select(db)
+        for argv in commands[:-1]:
+            self._send(COLLECTED, argv)
+        self._send(LAST_COLLECTED, commands[-1])
 
     def _select(self, db: int) -> None:
         if db != self._db:
@@ -203,6 +211,11 @@ class SimulatedConnection:
                 reply = NULL_ARRAY
             if reply_kind == EXEC:
                 self._queueing_error = None
-            if reply_kind != DROPPED:
+            if reply_kind in (COLLECTED, LAST_COLLECTED):
+                self._collected.append(reply)
+                if reply_kind == LAST_COLLECTED:
+                    replies, self._collected = self._collected, []
+                    values.append(replies)
+            elif reply_kind != DROPPED:
                 values.append(reply)
         self.client.handle_replies(self, values)

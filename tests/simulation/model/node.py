@@ -29,6 +29,7 @@ from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 from tests.simulation.model.saved_states import check_durable
+from tests.simulation.workloads import pipelines
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
@@ -49,7 +50,8 @@ class RecordingNotifier(Notifier):
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         """Record that a script has published the name of its mark."""
-        self._cluster.scripts.marks.published(message)
+        if channel != pipelines.CHANNEL:
+            self._cluster.scripts.marks.published(message)
 
 
 class SimulatedNode(Machine):

@@ -194,6 +194,12 @@ class SimulatedClient:
                 continue
             operation.completed = self.world.now
             operation.result = value
+            replies = value if call.is_pipeline else []
+            if errors := [reply for reply in replies if isinstance(reply, CommandError)]:
+                call.done(self, operation)  # some of its commands may have run
+                for error in errors:
+                    self._failed(error)
+                continue
             self.world.count("ok")
             self.cluster.outcome(True)
             if call.key:

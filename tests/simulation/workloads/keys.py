@@ -11,7 +11,9 @@ from respkv.simulation.world import MILLISECOND, World
 from respkv.wire.reply import NULL_ARRAY
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.model.connection import SimulatedConnection
+from tests.simulation.workloads.append_steps import Transaction
 from tests.simulation.workloads.appends import Appends
+from tests.simulation.workloads.pipelines import AppendPipeline
 from tests.simulation.workloads.script_steps import in_script
 
 if TYPE_CHECKING:
@@ -43,6 +45,7 @@ class Call:
         self.fails_with = b""  # an error with this prefix is the call's result
         self.refused: Callable[[CommandError], object] = lambda _: None
         self.lost: Callable[[Operation], None] = lambda _: None  # called if the outcome is unknown
+        self.is_pipeline = False  # its result is a list of replies, which may be refusals
         self.after_ms = 0  # delay after the previous call of the burst
 
     def is_result(self, error: CommandError) -> bool:
@@ -92,6 +95,9 @@ class Workload:
         roll = self._world.rng.below(100)
         if roll < 15:
             return self._begin_swap(client)
+        if roll < 35:  # few other calls, so that the pipeline stays short
+            before = [self._random_call(client) for _ in range(self._world.rng.below(2))]
+            return [*before, self._pipeline(client)]
         return [self._random_call(client) for _ in range(self._world.between(1, self.calls_max))]
 
     # --- keys and values -----------------------------------------------------------------------
@@ -262,12 +268,22 @@ class Workload:
 
         return Call("dbsize", b"", None, lambda connection: connection.command(0, b"DBSIZE"), done)
 
-    def _append_and_read(self, client: "SimulatedClient") -> Call:
+    def _new_transaction(self, client: "SimulatedClient") -> Transaction:
         """Return a transaction on one slot, usually a slot that the client's node leads."""
         slots = self.appends.slots
         if not self._world.happens(self.strays):
             slots = [slot for slot in slots if client.expects_here(slot)] or slots
-        transaction = self.appends.transaction(slots[self._world.rng.below(len(slots))])
+        return self.appends.transaction(slots[self._world.rng.below(len(slots))])
+
+    def _pipeline(self, client: "SimulatedClient") -> Call:
+        transaction = self._new_transaction(client)
+        pipeline = AppendPipeline(self._world, transaction, self.by_scripts > 0)
+        call = Call("pipeline", transaction.steps[0].key, None, pipeline.submit, pipeline.done)
+        call.is_pipeline = True
+        return call
+
+    def _append_and_read(self, client: "SimulatedClient") -> Call:
+        transaction = self._new_transaction(client)
         submit = self.appends.submit(transaction, with_picks=self.databases > 1)
         call = Call(
             "appends", transaction.steps[0].key, None, submit, self.appends.done(transaction)

@@ -1,0 +1,189 @@
+"""No other client's write comes between the commands of a short pipeline."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from hashlib import sha1
+from typing import Any
+
+import pytest
+
+from respkv.keyspace.slots import slot_of
+from respkv.replica.core import writes
+from tests.harness.client import Client, Command
+from tests.node.frontend.placements import PLACEMENTS, Placement, placed
+
+GET, INCR = "GET {t}n", "INCR {t}n"
+INCR_BY_SCRIPT = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "{t}n"]
+GET_BY_SCRIPT = ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "{t}n"]
+SLOW_GET = ["EVAL_RO", "for i = 1, 3e6 do end return redis.call('GET', KEYS[1])", "1", "{t}n"]
+INCREMENTS = (INCR, INCR_BY_SCRIPT, "incr {t}n")
+READS = (GET, GET_BY_SCRIPT, SLOW_GET)
+OTHERS = ["PING", "SELECT 0", "CLIENT SETNAME x", "CLIENT GETNAME", "NO-SUCH-COMMAND"]
+MESSAGES = ["PUBLISH news x", "SPUBLISH {t}news x", "PUBSUB NUMPAT", "CLIENT REPLY ON"]
+SHAPES: list[list[Command]] = [
+    [GET, INCR],
+    [GET, "incr {t}n"],
+    [INCR, GET, INCR],
+    [GET, *OTHERS, GET],
+    [GET, *OTHERS, INCR, *OTHERS, GET],
+    [GET, *MESSAGES, GET],
+    [GET, *MESSAGES, INCR, *MESSAGES, INCR],
+    [GET, INCR_BY_SCRIPT, GET],
+    [INCR, GET, *MESSAGES, INCR_BY_SCRIPT, GET, INCR],
+    [GET, GET_BY_SCRIPT, GET, INCR],
+    [GET, "MULTI", "STRLEN {t}n", "EXEC", GET],
+    [GET, "MULTI", "SET {t}a 1", "SET {t}b 1", "PUBLISH news x", "EXEC", GET, INCR],
+    [GET, "RESPKV.ONCE me 1 SET {t}a 1", GET, "RESPKV.ONCE you 1 STRLEN {t}a", INCR],
+    [GET, "CLIENT LIST", GET],
+    [INCR, ["SCRIPT", "LOAD", "return 1"], "SCRIPT EXISTS 0", "CLIENT KILL ID 999999", GET, INCR],
+    [*[GET, "STRLEN {t}n"] * 15, GET, INCR],
+]
+ROUNDS = 2
+everywhere = pytest.mark.parametrize("name", PLACEMENTS)
+
+
+@contextmanager
+def rivals(place: Placement, *commands: Command) -> Iterator[None]:
+    """Send each command again and again, to each node."""
+    is_over = False
+
+    def repeat(client: Client, command: Command) -> None:
+        while not is_over:
+            assert isinstance(client.call(command), int)
+
+    assert place.node.call("SET", "{t}n", "0") == b"OK"
+    for command in commands * (1 if len(place.writable) > 1 else 2):
+        for node in place.writable:
+            place.cluster.spawn(lambda node=node, each=command: repeat(node.raw_client(), each))
+    yield
+    is_over = True
+
+
+def assert_not_interleaved(shape: list[Command], replies: list[Any]) -> None:
+    """Assert that only a pipeline's own commands have changed the counter while it ran."""
+    own, at_start = 0, set()
+    for command, reply in zip(shape, replies, strict=True):
+        own += command in INCREMENTS
+        if command in INCREMENTS or command in READS:
+            at_start.add(int(reply) - own)
+    assert len(at_start) == 1, (shape, replies)
+
+
+def check(client: Client, shape: list[Command]) -> list[Any]:
+    replies = client.pipeline(*shape)
+    assert_not_interleaved(shape, replies)
+    return replies
+
+
+def check_all(client: Client, shapes: list[list[Command]]) -> None:
+    for shape in shapes * ROUNDS:
+        check(client, shape)
+
+
+@everywhere
+def test_a_pipeline_is_not_interleaved(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR.split()):
+        check_all(place.node.raw_client(), SHAPES)
+
+
+@pytest.mark.slow
+@everywhere
+def test_a_pipeline_is_not_interleaved_with_scripts(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR.split(), INCR_BY_SCRIPT):
+        check_all(place.node.raw_client(), [*SHAPES, [GET, "PING", SLOW_GET, GET]])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["leader", "follower", "cluster"])
+def test_the_pipeline_of_a_restricted_user_is_not_interleaved(name: str) -> None:
+    with placed(name) as place:
+        rules = "ACL SETUSER app on nopass ~{t}* &* +@all"
+        assert place.node.call(*rules.split()) == b"OK"
+        client = place.node.raw_client()
+        assert client.call("AUTH", "app", "any") == b"OK"
+        place.cluster.advance(1)
+        with rivals(place, INCR.split()):
+            check_all(client, [*SHAPES, [INCR, "GET forbidden", INCR]])
+
+
+@pytest.mark.slow
+@everywhere
+def test_a_pipeline_is_not_interleaved_with_the_clients_earlier_ones_in_flight(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR.split()):
+        client = place.node.raw_client()
+        for shape in SHAPES:
+            for earlier in ([GET], [GET, "PING"], [INCR], ["WATCH {t}idle", "UNWATCH"]):
+                client.send_all(*earlier)
+                client.send_all(*shape)
+                client.send_all(GET)
+                client.replies(len(earlier))
+                assert_not_interleaved(shape, client.replies(len(shape)))
+                client.reply()
+
+
+@pytest.mark.parametrize("name", ["standalone", "lease", "follower", "cluster"])
+def test_reads_see_one_state_although_a_key_expires_among_them(name: str) -> None:
+    keys = [f"{{t}}{number}" for number in range(30)]
+    with placed(name) as place, rivals(place, INCR.split()):
+        client = place.node.raw_client()
+        client.pipeline(*[f"SET {key} x PX {5 + 2 * at}" for at, key in enumerate(keys)])
+        alive = True
+        while alive:
+            _, pong, alive, _ = check(client, [GET, "PING", ["EXISTS", *keys], GET])
+            assert pong == b"PONG"
+
+
+@pytest.mark.parametrize("name", ["standalone", "leader", "follower"])
+def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    large = ["SET", "{t}large", "x" * 200]
+    with placed(name) as place, rivals(place, INCR.split()):
+        monkeypatch.setattr(writes, "ENTRY_BYTES_MAX", 100)
+        check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
+        place.node.machine.storage.pending_bytes_max = 100
+        check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
+
+
+def test_a_pipeline_is_not_divided_by_fetching_a_script_from_another_node() -> None:
+    with placed("follower") as place, rivals(place, INCR.split()):
+        for number in range(3):
+            source = f"return {number}"
+            assert (
+                place.writable[place.writable.index(place.node) - 1].call("EVAL", source, "0")
+                == number
+            )
+            shape = [GET, INCR, f"EVALSHA {sha1(source.encode()).hexdigest()} 0", INCR]
+            assert check(place.node.raw_client(), shape)[2] == number
+
+
+def test_a_pipeline_is_not_divided_by_costly_commands_or_long_replies() -> None:
+    costly = "SETRANGE {t}large 3000000 x"
+    with placed("standalone") as place:
+        client = place.node.raw_client()
+        assert client.call("RPUSH", "{t}list", *["x"] * 30_000) == 30_000
+        with rivals(place, INCR.split()):
+            check(client, [INCR, costly, "DEL {t}large", costly, INCR])
+            check(client, [GET, "LRANGE {t}list 0 -1", GET])
+
+
+@everywhere
+def test_reads_alone_cost_no_entry(name: str) -> None:
+    with placed(name) as place:
+        client = place.node.raw_client()
+        assert client.call("SET", "{t}n", "1") == b"OK"
+        replicas = place.node.machine.node.replicas()
+        before = [replica.raft.last_index for replica in replicas]
+        check(client, [GET, *OTHERS, *MESSAGES, GET_BY_SCRIPT, "SORT {t}none", GET])
+        assert [replica.raft.last_index for replica in replicas] == before
+
+
+def test_a_read_costs_no_entry_for_a_write_to_another_partition() -> None:
+    with placed("cluster-lease") as place:
+        router = place.node.machine.node.router
+        read = router.replica_of(slot_of(b"t"))
+        keys = place.cluster.keys_led_by(place.node, 20)
+        other = next(key for key in keys if router.replica_of(slot_of(key)) is not read)
+        before = read.raft.last_index
+        assert place.node.pipeline(GET, ["INCR", other]) == [None, 1]
+        assert read.raft.last_index == before
