@@ -58,7 +58,10 @@ MODULES = {
     ),
     "node/multiraft/": ("partitions",),
     "node/pubsub/": ("peer_streams",),
-    "node/replicated/": ("message_inbox", "message_sequencer", "peer_relay", "remote_session"),
+    "node/replicated/": (
+        *("message_inbox", "message_sequencer", "peer_relay"),
+        *("remote_session", "term_changes"),
+    ),
     "node/routing/": ("fan_out", "reply_order", "router"),
     "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),
     "node/stats/": ("counters",),

@@ -97,8 +97,11 @@ class PeerStreams:
     # --- receiving ---------------------------------------------------------------------------
 
     def receive(self, channel: bytes, text: bytes) -> tuple[int, bytes | None]:
-        """Return the sender (0: unknown), and the channel without its header; None for a status."""
-        if len(channel) < _HEADER_BYTES or not self.is_enabled:
+        """Return the sender (0: unknown), and the channel without its header; None for a status.
+
+        This ignores `is_enabled`, because the sender may have learned of the upgrade first.
+        """
+        if len(channel) < _HEADER_BYTES:
             return 0, channel
         if channel.startswith(MESSAGE_MARK):
             _, sender, number = _HEADER.unpack_from(channel)

@@ -107,7 +107,7 @@ class MessageSequencer:
             return
         _, to_shard, origin, number, term, last = _PREFIX.unpack_from(prefixed)
         message = PubSubMessage(origin, number, to_shard, prefixed[_PREFIX.size :], text)
-        if kind == ORDERED:
+        if kind == ORDERED and term > self._terms.open_term:
             self._terms.note_leader(term, sender)
         if kind == REQUEST:
             accepted = self._accepted.get(origin, 0)

@@ -192,7 +192,7 @@ def test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_cac
     assert verdict(nodes.nodes) == ([], 1)
 
 
-def test_an_election_drops_neither_readiness_nor_subscribers_nor_caches(
+def test_an_election_drops_subscribers_but_neither_readiness_nor_caches(
     nodes: SimulatedCluster,
 ) -> None:
     leader, node, _ = leader_first(nodes)
@@ -201,7 +201,7 @@ def test_an_election_drops_neither_readiness_nor_subscribers_nor_caches(
         for _ in range(40):
             nodes.advance(0.1)
             assert readiness(node) == "ready"
-        assert listening.call("PING") == [b"pong", b""]
+        assert listening.call("PING") == "closed"
         assert caching.call("PING") == b"PONG"
 
 

@@ -231,6 +231,7 @@ def test_messages_are_not_numbered_before_the_upgrade(group: SimulatedReplicated
     fail_over(group)
     for node in group.nodes:
         node.machine.member.view.semantics = GAP_SEMANTICS
+        group.advance(0.1)
     fail_over(group)
     stop_publishing(group, publishers)
     assert [missed(each, publishers) for each in subscribers] == [[]] * 3
