@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import count
 from typing import Final
 
@@ -154,7 +155,7 @@ class Node:
             runtime,
             self.clients,
             self.replicas,
-            self._drain,
+            self._push_in_order,
             self.notifications,
         )
         self.gaps = Gaps(
@@ -400,9 +401,8 @@ class Node:
     def _answer(self, client: Session, reply: Reply) -> None:
         self.router.answer(client, reply)
 
-    def _drain(self, client: Session) -> None:
-        """Move the replies that are ready from the cluster router to the client's buffer."""
-        self.router.drain(client)
+    def _push_in_order(self, client: Session, message: bytes) -> None:
+        self.router.push_in_order(client, partial(client.push, message))
 
     def change_users(self, argv: Argv, client: Client) -> None:
         """Submit an ACL change for all partitions. The client receives OK or an error."""

@@ -356,8 +356,9 @@ class Replica(ProposalPath):
         """Return how many peers hold the client's writes on disk; that may always rise."""
         return self.followers_holding(client.written_index), True
 
-    def drain(self, client: Client) -> None:
-        """Do nothing: replies go straight to the client's buffer."""
+    def push_in_order(self, client: Client, push: Callable[[], None]) -> None:
+        """Call `push` now: replies go straight to the client's buffer."""
+        push()
 
     def forget(self, client: Client) -> None:
         """Do nothing: the client holds its own state."""

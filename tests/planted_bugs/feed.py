@@ -87,6 +87,13 @@ BUGS = [
         test=ORDER + "test_a_follower_does_not_wait_for_a_heartbeat",
     ),
     PlantedBug(
+        "an invalidation overtakes the reply that it concerns",
+        "node/routing/router.py",
+        [("reply_order.insert_behind_replies(OrderedCall(push, False))", "False")],
+        test=ORDER
+        + "test_an_invalidation_does_not_overtake_a_read_that_waits_for_another_partition",
+    ),
+    PlantedBug(
         "an expired key is invalidated before the reply",
         "replica/core/reads.py",
         [("seen_expired and answered == len(argvs):", "seen_expired:")],

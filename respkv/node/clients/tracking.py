@@ -42,10 +42,10 @@ class TrackingTable:
         runtime: _Runtime,
         clients: dict[int, Session],
         replicas: Callable[[], list[Replica]],
-        drain: Callable[[Session], None],
+        push: Callable[[Session, bytes], None],
         notifications: Notifications,
     ) -> None:
-        """`drain` flushes a client's ready replies, which must precede its invalidations."""
+        """`push` sends an invalidation behind the replies to the client's commands that have run."""
         # In a plain dict, finding the oldest key scans the slots of all keys deleted before it.
         self.readers: OrderedDict[bytes, set[int]] = OrderedDict()
         self.items = 0  # total number of (key, reader) pairs
@@ -55,7 +55,7 @@ class TrackingTable:
         self._runtime = runtime
         self._clients = clients
         self._replicas = replicas
-        self._drain = drain
+        self._push = push
         self._notifications = notifications
         self._broadcasts: dict[bytes, dict[bytes, int]] = {}  # prefix → key → writer's id
 
@@ -212,9 +212,8 @@ class TrackingTable:
                 return
         if target is None:
             return
-        self._drain(target)  # the reply to a client's own write precedes the invalidation
         if target.resp == 3:
-            target.push(encode(Push([INVALIDATE, keys]), 3))
+            self._push(target, encode(Push([INVALIDATE, keys]), 3))
         elif target.subscriptions is not None and state is not None and state.redirect:
             # RESP2 has no pushes: send a pub/sub message, whatever the target has subscribed to.
-            target.push(encode(Push([CHANNEL.message, INVALIDATION_CHANNEL, keys]), 2))
+            self._push(target, encode(Push([CHANNEL.message, INVALIDATION_CHANNEL, keys]), 2))

@@ -1,6 +1,7 @@
 """Cluster mode: merges a client's replies from independent partitions into request order."""
 
 from collections.abc import Callable
+from typing import Final
 
 from respkv.clock import Clock
 from respkv.commands.common.blocking import unblock_reply
@@ -13,6 +14,8 @@ from respkv.replica.pipeline import Pipeline
 from respkv.wire.reply import OK, OK_RESP, Reply, is_error
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
+
+SEARCHED_MAX: Final = 128  # items of `ReplyOrder.awaited`; see `_last_given`
 
 
 class PartitionClient(Client):
@@ -35,6 +38,12 @@ class PartitionClient(Client):
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
         self.whole_pipeline: Pipeline | None = None  # the connection's; `pipeline` is a part of it
+
+    @property
+    def may_be_blocking(self) -> bool:
+        """Whether the connection may be suspended in a blocking command of this partition."""
+        has_blocked = self.waits_for_slot != 0 or self.submitted_call is not None
+        return has_blocked and self.connection.is_waiting
 
     def holds_message(self, publish: Callable[[], None]) -> bool:
         """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
@@ -154,6 +163,43 @@ class ReplyOrder:
                     self._calls += 1
                 return is_behind
         return False
+
+    def insert_behind_replies(self, call: OrderedCall) -> bool:
+        """Put a call behind the replies that partitions have given, unless none is buffered."""
+        order = self.awaited
+        position, given = self._last_given() if order else (-1, 0)
+        if position < 0:
+            return False
+        source, count, _ = order[position]
+        if given < count:
+            order[position : position + 1] = [(source, given, b""), (source, count - given, b"")]
+        order.insert(position + 1, (None, 1, call))
+        self._calls += 1
+        return True
+
+    def _last_given(self) -> tuple[int, int]:
+        """Return the position in `awaited` of the last buffered reply, and its count there.
+
+        A search of a long pipeline for each of its invalidations would take quadratic time. So its
+        replies all count as given, unless the last one may never come.
+        """
+        order, position, given = self.awaited, -1, 0
+        buffered = {number: len(each.replies) for number, each in self.partition_clients.items()}
+        if not any(buffered.values()):
+            return position, given
+        if len(order) > SEARCHED_MAX:
+            source, count, _ = order[-1]
+            if source is None or not source.may_be_blocking:
+                return len(order) - 1, count
+        for at, (source, count, reply) in enumerate(order):
+            if source is not None and buffered.get(source.partition, 0) > 0:
+                position, given = at, min(count, buffered[source.partition])
+                buffered[source.partition] -= count
+            elif (
+                isinstance(reply, OrderedCall) and not reply.is_command and position == at - 1 >= 0
+            ):
+                position, given = at, count
+        return position, given
 
     def forget_last(self) -> None:
         """Undo the last `expect`."""

@@ -696,11 +696,17 @@ class ClusterRouter:
 
     # --- replies -----------------------------------------------------------------------------
 
-    def drain(self, connection: Session) -> None:
-        """Pass the connection the replies that are next in request order."""
+    def push_in_order(self, connection: Session, push: Callable[[], None]) -> None:
+        """Call `push` behind the replies to the commands that have run, and before all others.
+
+        Such a reply may wait for another partition. If an invalidation overtook it, the client would
+        cache the old value.
+        """
         reply_order = self._reply_orders.get(connection.id)
-        if reply_order is not None:
+        if reply_order is not None and reply_order.insert_behind_replies(OrderedCall(push, False)):
             reply_order.drain(connection)
+        else:
+            push()
 
 
 def _part_of(whole: Pipeline, reply_order: ReplyOrder, source: PartitionClient) -> Pipeline:

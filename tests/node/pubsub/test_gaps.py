@@ -139,6 +139,7 @@ def test_requested_failovers_and_stops_disconnect_nobody(group: SimulatedReplica
     assert missed(subscriber, publishers) == []
 
 
+@pytest.mark.slow
 def test_a_failed_follower_disconnects_nobody(group: SimulatedReplicatedCluster) -> None:
     leader, (failing, other) = group.leader(), group.followers()
     subscribers = [Listener(leader), Listener(other)]
@@ -166,6 +167,7 @@ def test_a_follower_that_fails_between_a_write_and_its_message_is_a_gap(
     assert all(closed(subscribers))
 
 
+@pytest.mark.slow
 def test_a_transaction_with_an_unknown_outcome_is_a_gap(group: SimulatedReplicatedCluster) -> None:
     leader, follower = group.leader(), group.followers()[0]
     subscriber, client = Listener(leader), follower.raw_client()
@@ -209,6 +211,7 @@ def test_a_snapshot_disconnects_the_clients_that_follow_changes() -> None:
         assert closed(listeners) == [True, True, True, False]
 
 
+@pytest.mark.slow
 def test_a_node_that_is_cut_off_disconnects_all_listeners(
     group: SimulatedReplicatedCluster,
 ) -> None:
@@ -221,6 +224,7 @@ def test_a_node_that_is_cut_off_disconnects_all_listeners(
     assert ordinary.call("PING") == b"PONG"
 
 
+@pytest.mark.slow
 def test_messages_are_not_numbered_before_the_upgrade(group: SimulatedReplicatedCluster) -> None:
     group.advance(0.05)
     for node in group.nodes:
@@ -241,6 +245,7 @@ def test_messages_are_not_numbered_before_the_upgrade(group: SimulatedReplicated
 # --- cluster mode --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_in_cluster_mode_any_failed_node_is_a_gap_and_a_stopped_one_is_not() -> None:
     with SimulatedCluster(*EVENTS) as cluster:
         staying, stopping, failing = cluster.nodes

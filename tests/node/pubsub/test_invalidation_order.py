@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from respkv.keyspace.slots import slot_of
+from respkv.node.routing.reply_order import SEARCHED_MAX
 from tests.harness.client import Client
 from tests.harness.simulated import (
     SimulatedCluster,
@@ -68,8 +70,31 @@ def test_each_invalidation_follows_the_reply_to_its_write(place: Place) -> None:
     ]
     for commands, expected in pipelines:
         client.call("MGET", A, B)
-        client.send_all(*commands, "EXISTS {k}none")
-        assert client.replies(len(expected) + 1) == [*expected, 0]
+        client.send_all(*commands, "PING")
+        assert client.replies(len(expected) + 1) == [*expected, b"PONG"]
+
+
+@pytest.mark.parametrize("pings", [0, SEARCHED_MAX])
+@pytest.mark.parametrize("timeout", ["", "0"])
+def test_an_invalidation_does_not_overtake_a_read_that_waits_for_another_partition(
+    pings: int,
+    timeout: str,
+) -> None:
+    with SimulatedCluster("--cluster-partitions", "6") as cluster:
+        node = cluster.nodes[0]
+        by_partition = {
+            node.machine.member.view.partition_of_slot[slot_of(key)]: key
+            for key in cluster.keys_led_by(node, 20)
+        }
+        slow, key, *_ = by_partition.values()
+        client = tracking_client(node)
+        client.send_all(["EVAL", "while true do end", "1", slow], *["PING"] * pings, ["GET", key])
+        if timeout:
+            client.send("BLPOP", b"{%b}empty" % key, timeout)
+        cluster.advance(0.1)
+        assert node.call("SET", key, "new") == b"OK"
+        assert node.call("SCRIPT", "KILL") == b"OK"
+        assert client.replies(pings + 3)[-2:] == [None, invalidation(key)]
 
 
 @pytest.mark.parametrize("command", ["CLIENT TRACKING ON BCAST", "PSUBSCRIBE __key*__:set"])
