@@ -4,6 +4,8 @@ from tests.planted_bugs.bug import PlantedBug
 
 POISON = "replica/apply/poison_entries.py"
 
+_EXACT = "tests/watch/test_exact.py::"
+
 BUGS = [
     PlantedBug(
         "forwarded batch accepted twice",
@@ -40,6 +42,38 @@ BUGS = [
                 "            batch.log(",
             )
         ],
+    ),
+    PlantedBug(
+        "WATCH aborts for another key of its counter",
+        "keyspace/watch/recent_changes.py",
+        [("if entry & _CRC_MASK == crc or", "if entry & COUNTER_MASK == counter or")],
+    ),
+    PlantedBug(
+        "WATCH misses a write in flight",
+        "keyspace/watch/recent_changes.py",
+        [("if entry & _CRC_MASK == crc or", "if False or")],
+    ),
+    PlantedBug(
+        "changed key stays in the table of WATCH",
+        "keyspace/keyspace.py",
+        [("del self._watched_keys[key]", "pass")],
+    ),
+    PlantedBug(
+        "recent changes are lost in a snapshot",
+        "keyspace/snapshots/state.py",
+        [("keyspace.recent_changes.load(chunk)", "None")],
+    ),
+    PlantedBug(
+        "long WATCH aborts for another key",
+        "replica/core/writes.py",
+        [("self.keyspace.renew(transaction.watches, self.is_ahead)", "pass")],
+        test=_EXACT + "test_a_long_watch_notices_only_its_own_key",
+    ),
+    PlantedBug(
+        "WATCH takes a counter from a wave",
+        "keyspace/watch/table.py",
+        [("if not is_ahead:", "if True:")],
+        test=_EXACT + "test_no_counter_is_taken_from_a_wave_that_is_discarded",
     ),
     PlantedBug(
         "expiry by the wall clock",

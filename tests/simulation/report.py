@@ -50,6 +50,7 @@ MUST_HAPPEN = (
     "messages late",
     "transactions done",
     "transactions aborted",
+    "aborts checked",
     "transfers",
     "transfers lost",
     "disks hung",

@@ -208,14 +208,17 @@ class Cluster(Machines[SimulatedNode]):
         self._check_files()
         self.invariants.check_durability()
         self._check_fresh_writes()
-        Limits().apply()  # the checkers' own scripts must not be interrupted
         self.world.count(f"seeds with appendfsync {self.nodes[1].config['appendfsync']}")
         if not self.invariants.has_forked:
             self._check_checkpoints()
+        Limits().apply()  # the checkers' own scripts must not be interrupted
         if not self.has_lost_writes:
             self._check_histories()
 
     def _check_checkpoints(self) -> None:
+        limits = Limits()
+        limits.changes_kept = self.faults.limits.changes_kept  # the digest depends on it
+        limits.apply()
         for each in self.invariants.partitions.values():
             Process().run(each.replay.check)
             self.world.count("checkpoints compared with the log", len(each.replay.digests))
@@ -307,6 +310,7 @@ class Cluster(Machines[SimulatedNode]):
         appends.check()
         self.blocking.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         self.scripts.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
+        self.workload.check_aborts(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         for key, history in self.workload.histories.items():
             self.world.count("keys checked")
             broken = explain(history)

@@ -13,6 +13,7 @@ from respkv.replica.client import BlockedCallHandle
 from respkv.simulation.world import MILLISECOND
 from respkv.wire.reply import NULL_ARRAY
 from respkv.wire.run import encode_command
+from tests.simulation.checkers.aborts import Abort
 from tests.simulation.checkers.observed import Observed
 
 if TYPE_CHECKING:
@@ -63,6 +64,8 @@ class SimulatedConnection:
         self._reader = hiredis.Reader()
         self._db = 0
         self._collected: list[Any] = []
+        self._watched: dict[bytes, int] = {}  # key → the time of its WATCH, until the next EXEC
+        self._watched_by_exec: deque[dict[bytes, int]] = deque()  # for each unanswered EXEC
         self._queueing_error: CommandError | None = None
 
     # --- requests ------------------------------------------------------------------------------
@@ -83,6 +86,7 @@ class SimulatedConnection:
 
     def watch(self, db: int, key: bytes) -> None:
         """Send WATCH."""
+        self._watched.setdefault(key, self.node.world.now)
         self.command(db, b"WATCH", key)
 
     def echo(self, token: bytes) -> None:
@@ -96,6 +100,8 @@ class SimulatedConnection:
         for argv in commands:
             self._send(DROPPED, argv)
         self._send(EXEC, [*once, b"EXEC"])
+        self._watched_by_exec.append(self._watched)
+        self._watched = {}
 
     def pipeline(self, db: int, commands: list[list[bytes]]) -> None:
         """Send commands without MULTI; the client receives one list of their replies."""
@@ -211,6 +217,9 @@ class SimulatedConnection:
                 reply = NULL_ARRAY
             if reply_kind == EXEC:
                 self._queueing_error = None
+                watched = self._watched_by_exec.popleft()
+                if reply is NULL_ARRAY:
+                    self.client.cluster.workload.aborts.append(Abort(watched, self.node.world.now))
             if reply_kind in (COLLECTED, LAST_COLLECTED):
                 self._collected.append(reply)
                 if reply_kind == LAST_COLLECTED:

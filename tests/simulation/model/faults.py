@@ -11,6 +11,7 @@ from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.damage import keep_flipping
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.wrong_clocks import skew_one_clock
+from tests.simulation.workloads.keys import NEVER
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
@@ -77,6 +78,9 @@ class Faults:
         if pick(2) and not calm:
             self.limits.attached_elements = 4
             self.limits.saves_pages = self.world.seed % 11 > 3
+        self.cluster.workload.shares_counters = not calm and self.world.seed % 17 < 12
+        if not calm and self.world.seed % 17 in (10, 11):  # it overflows, which may abort
+            self.limits.changes_kept, self.cluster.workload.exact_watch_from = 8, NEVER
         share = "" if calm else share_of(self.world.seed)
         self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"

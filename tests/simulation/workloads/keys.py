@@ -6,9 +6,12 @@ from typing import TYPE_CHECKING
 from hiredis import ReplyError
 
 from respkv.errors import CommandError
+from respkv.keyspace.counters import counter_of
+from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, World
 from respkv.wire.reply import NULL_ARRAY
+from tests.simulation.checkers.aborts import Abort, is_justified, write_intervals
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads.append_steps import Transaction
@@ -72,6 +75,9 @@ class Workload:
         self.families = b"rrcttw"
         self.databases = 1  # keys are spread over them, so that entries contain SELECT
         self.by_scripts = 0  # per mille: values that a script sets
+        self.shares_counters = False  # all these keys have the same modification counter
+        self.exact_watch_from = 0  # an EXEC whose keys were watched earlier may abort needlessly
+        self.aborts: list[Abort] = []
         self.appends = Appends(world)
         self._world = world
         self._weights: dict[bytes, int] = {}  # key → the cost of checking its history
@@ -129,8 +135,11 @@ class Workload:
         return self._keys[number]
 
     def _new_key(self, family: int) -> bytes:
-        self._next_key += 1
-        return b"%c%d" % (family, self._next_key)
+        while True:
+            self._next_key += 1
+            key = b"%c%d" % (family, self._next_key)
+            if not self.shares_counters or counter_of(self._database_of(key), key) == 0:
+                return key
 
     def _unique_value(self) -> bytes:
         self._next_value += 1
@@ -296,6 +305,18 @@ class Workload:
         return call
 
     # --- transactions --------------------------------------------------------------------------
+
+    def check_aborts(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
+        """Check that each nil EXEC had a conflict. `keyspace_of` returns that of a key's leader."""
+        writes = {}
+        for key in {key for abort in self.aborts for key in abort.watched}:
+            last_value = keyspace_of(key).databases[self._database_of(key)].peek(key)
+            writes[key] = write_intervals(self.histories.get(key, []), last_value)
+        for abort in self.aborts:
+            if min(abort.watched.values(), default=abort.completed) >= self.exact_watch_from:
+                self._world.count("aborts checked")
+                if not is_justified(abort, writes):
+                    raise Violation(f"EXEC is nil although no watched key was written: {abort}")
 
     def _begin_swap(self, client: "SimulatedClient") -> list[Call]:
         """WATCH and GET a key; the transaction follows once both are answered."""
