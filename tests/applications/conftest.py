@@ -1,7 +1,11 @@
 """Servers and redis-py clients for the standalone, replicated and cluster modes."""
 
 import contextlib
+import os
+import subprocess
+import sys
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
 
 import pytest
 import redis
@@ -11,6 +15,7 @@ from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 from tests.cluster.conftest import local_cluster, shared_local_cluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 __all__ = ["local_cluster", "shared_local_cluster"]
 
@@ -22,6 +27,16 @@ def local_replicated(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Local
     with LocalReplicated(tmp_path_factory.mktemp("replicated"), *options) as three:
         yield three
         assert three.errors_logged() == []
+
+
+@pytest.fixture(scope="session")
+def arq_path(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """A PYTHONPATH with ARQ, which requires an older redis-py than the other programs."""
+    packages = str(tmp_path_factory.mktemp("arq"))
+    install = [sys.executable, "-m", "pip", "install", "-q", "--target", packages, "arq==0.28.0"]
+    if subprocess.run(install, timeout=WAIT_TIMEOUT_SECONDS, check=False).returncode:
+        pytest.skip("no package index to get ARQ from")
+    return os.pathsep.join([packages, str(Path.cwd())])
 
 
 @pytest.fixture(params=["one node", "a follower"])

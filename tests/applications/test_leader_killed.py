@@ -113,21 +113,16 @@ def test_every_job_is_done_once(
     check_queue(server, tmp_path / "worker.log", put, worker)
 
 
-def test_every_job_of_arq_is_done_once(server: LocalReplicated, tmp_path: Path) -> None:
-    """ARQ requires an older redis-py than the other programs, so it gets separate packages."""
-    packages = tmp_path / "packages"
-    install = [*python("pip", "install", "-q", "--target", str(packages)), "arq==0.28.0"]
-    if subprocess.run(install, timeout=WAIT_TIMEOUT_SECONDS, check=False).returncode:
-        pytest.skip("no package index to get ARQ from")
-    path = os.pathsep.join([str(packages), str(Path.cwd())])
-
+def test_every_job_of_arq_is_done_once(
+    server: LocalReplicated, tmp_path: Path, arq_path: str
+) -> None:
     def put(url: str, texts: Iterable[str]) -> None:
         command = [*python("tests.applications.programs.arq_jobs"), url, *texts]
-        environment = {**os.environ, "PYTHONPATH": path}
+        environment = {**os.environ, "PYTHONPATH": arq_path}
         subprocess.run(command, env=environment, check=True, timeout=WAIT_TIMEOUT_SECONDS)
 
     worker = python("arq", "tests.applications.programs.arq_jobs.WorkerSettings")
-    check_queue(server, tmp_path / "worker.log", put, worker, PYTHONPATH=path)
+    check_queue(server, tmp_path / "worker.log", put, worker, PYTHONPATH=arq_path)
 
 
 def check_queue(

@@ -1,11 +1,13 @@
 """An ARQ application whose jobs record their completion.
 
 To enqueue jobs: python -m tests.applications.programs.arq_jobs URL TEXT...
+The environment variable PRODUCERS makes that many tasks enqueue them at once.
 
 ARQ requires an older redis-py than the other programs, so it runs with separate packages.
 """
 
 import asyncio
+import os
 import sys
 
 from arq import create_pool
@@ -30,8 +32,13 @@ class WorkerSettings:
 async def put(url: str, texts: list[str]) -> None:
     """Enqueue a job for each text."""
     pool = await create_pool(RedisSettings.from_dsn(url))
-    for text in texts:
-        await pool.enqueue_job("note", text)
+    waiting = iter(texts)
+
+    async def produce() -> None:
+        for text in waiting:
+            await pool.enqueue_job("note", text)
+
+    await asyncio.gather(*[produce() for _ in range(int(os.environ.get("PRODUCERS", "1")))])
     await pool.aclose()
 
 
