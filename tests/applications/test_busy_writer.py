@@ -12,6 +12,7 @@ from itertools import count
 import pytest
 import redis
 import rq
+from rq.job import JobStatus
 
 from tests.harness.process import ServerProcess
 
@@ -64,17 +65,21 @@ def test_arq_queues_every_job_of_ten_producers(arq_path: str, server: ServerProc
 def test_rq_runs_a_job_after_its_many_dependencies(server: ServerProcess) -> None:
     """RQ watches all dependencies whenever one of them ends, and retries until EXEC succeeds.
 
-    That is quadratic, so most of them have ended before the dependent job is enqueued.
+    That is quadratic, so most of them are marked as finished before the dependent job is enqueued.
     """
     url = f"redis://127.0.0.1:{server.port}/0"
     worker = "rq.cli", "worker", "--url", url, "--burst", "--quiet", "-w", "rq.SimpleWorker"
     with redis.Redis(port=server.port) as client:
         queue = rq.Queue(connection=client)
         parts = queue.enqueue_many([queue.prepare_data(abs, (at,)) for at in range(DEPENDENCIES)])
-        run_module(*worker, "--max-jobs", str(DEPENDENCIES - UNFINISHED))
+        with client.pipeline() as pipeline:
+            for part in parts[UNFINISHED:]:
+                queue.remove(part, pipeline)
+                part.set_status(JobStatus.FINISHED, pipeline)
+            pipeline.execute()
         with busy_writer(server):
             last = queue.enqueue(abs, 0, depends_on=parts)
             assert last.get_status() == "deferred"
             run_module(*worker)
         assert last.get_status() == "finished"
-        assert queue.finished_job_registry.count == DEPENDENCIES + 1
+        assert queue.finished_job_registry.count == UNFINISHED + 1

@@ -3,8 +3,14 @@
 import pytest
 
 from respkv.keyspace.watch.table import WATCHED_KEY_BYTES
+from tests.cluster.split.splits import split
 from tests.harness.client import InlineClient
-from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster, SimulatedServer
+from tests.harness.simulated import (
+    SimulatedCluster,
+    SimulatedNode,
+    SimulatedReplicatedCluster,
+    SimulatedServer,
+)
 from tests.harness.wait import wait_until
 from tests.watch.helpers import KEY, READ, SCRIPT, TWIN, WRITE, runs, write_often
 
@@ -102,6 +108,23 @@ def test_a_watch_outlasts_the_keyspace(key: str) -> None:
     ):
         assert client(f"WATCH {KEY}") == client(f"SET {key} 1") == client("DEBUG RELOAD") == b"OK"
         assert runs(client) == (key == TWIN)
+
+
+@pytest.mark.usefixtures("short_ring")
+@pytest.mark.parametrize("key", [KEY, TWIN])
+def test_a_long_watch_follows_its_key_through_splits(key: str) -> None:
+    """The slot of the key stays with the parent at first, and then moves to a child."""
+    with SimulatedCluster("--cluster-partitions", "1", count=1) as cluster:
+        (node,) = cluster.nodes
+        with InlineClient(node) as watcher, InlineClient(node) as writer:
+            assert watcher(f"WATCH {KEY}") == b"OK"
+            split(cluster, 4)
+            assert writer(f"INCR {key}") == 1
+            write_often(writer, TWIN)
+            before = int(node.info("memory")["mem_watch"])
+            assert runs(watcher, READ) == (key == TWIN)
+            freed = before - int(node.info("memory")["mem_watch"])
+            assert freed == WATCHED_KEY_BYTES * (key == TWIN)
 
 
 @pytest.mark.parametrize("singly", [0, 100], ids=["large", "small"])

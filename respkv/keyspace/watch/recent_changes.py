@@ -86,6 +86,8 @@ class RecentChanges:
 
     def dump(self) -> list[bytes]:
         """Return the chunks of a snapshot: V, and a u32 for each CRC, oldest first."""
+        if not self._count:
+            return []
         entries = bytes(memoryview(self._ring))
         oldest = 8 * (int(self._count) & (CHANGES_KEPT - 1))
         halves = array("I", entries[oldest:] + entries[:oldest])
