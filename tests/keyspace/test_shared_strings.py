@@ -7,6 +7,7 @@ import pytest
 
 from respkv import commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import resolve
+from respkv.keyspace.counters import COUNTERS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots import chunk_format
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
@@ -80,6 +81,11 @@ def test_dump_size_is_proportional_to_the_command_input(fill: Callable[[Keyspace
     assert sum(map(len, again)) < 16 * MIB
 
 
+def forget_changes(keyspace: Keyspace) -> None:
+    keyspace.load_counters([0] * COUNTERS)
+    keyspace.recent_changes.clear()
+
+
 def test_digest_depends_on_contents_and_not_on_representation() -> None:
     size = 3 * MIB + 5
     value = bytes(2 * MIB) + b"x" + bytes(size - 2 * MIB - 1)
@@ -90,12 +96,13 @@ def test_digest_depends_on_contents_and_not_on_representation() -> None:
     assert isinstance(sparse.lookup(b"k"), LongString)
     keyspaces = [contiguous, sparse, changed]
     for keyspace in keyspaces:
-        keyspace.counters = contiguous.counters
+        forget_changes(keyspace)
     assert len({state_digest(keyspace) for keyspace in keyspaces}) == 1
     for number, at in enumerate([0, 70_000, size - 1]):
         run(sparse, [b"SETRANGE", b"k", b"%d" % at, b"%d" % number])
         run(contiguous, [b"SET", b"k", bytes(sparse.lookup(b"k"))])  # type: ignore[arg-type]
-        sparse.counters = contiguous.counters
+        forget_changes(sparse)
+        forget_changes(contiguous)
         assert state_digest(sparse) == state_digest(contiguous) != state_digest(changed)
 
 
@@ -110,8 +117,8 @@ def test_chunk_that_is_too_long_for_a_file_is_split() -> None:
 
 def test_split_chunk_is_loaded_even_if_it_is_cut_before_a_plus_sign() -> None:
     keyspace = run(Keyspace(), [b"SET", b"k", b"a" * 150 + b"+" * 70])
-    header, chunk = dump_state(keyspace)
-    loaded = load_state([header, *chunk_format.in_parts(chunk, 100)])
+    *first, chunk = dump_state(keyspace)
+    loaded = load_state([*first, *chunk_format.in_parts(chunk, 100)])
     assert state_digest(loaded) == state_digest(keyspace)
 
 
@@ -124,7 +131,7 @@ def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
         [b"SETRANGE", b"long", b"%d" % (2 * MIB), b"x"],
         *copies,
     )
-    assert {chunk[:1] for chunk in dump_state(keyspace)} == {b"H", b"T", b"S", b"L"}
+    assert {chunk[:1] for chunk in dump_state(keyspace)} == {b"H", b"V", b"T", b"S", b"L"}
     keyspace.begin_entry(1, keyspace.context.index + 1, 1, semantics=3)
     chunks = list(dump_state(keyspace))
     assert {chunk[:1] for chunk in chunks} == {b"H", b"S"}
