@@ -69,5 +69,6 @@ SMALL_SET_PAGE_SEMANTICS: Final = 8  # SSCAN returns a small set as one page
 # Pub/sub messages between nodes are numbered, and nodes acknowledge changes of subscriptions.
 GAP_SEMANTICS: Final = 8
 EXACT_WATCH_SEMANTICS: Final = 8  # the state has the recent changes, which EXEC consults
-LOG_TIME_SEMANTICS: Final = 8  # log time passes between the scripts of an entry: RESPKV.LOGTIME
+# Log time passes between the scripts of an entry, and a follower may forward TIME with them.
+LOG_TIME_SEMANTICS: Final = 8
 READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were read, for eviction

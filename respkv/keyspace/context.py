@@ -29,6 +29,7 @@ class CommandContext:
         self.semantics: int = SEMANTICS  # version of the rules by which its commands run
         self.position: int = 0  # of the command in the entry
         self.applying: bool = False  # False during a read, which must not change the state
+        self.in_batch: bool = False  # a batch's items are being applied, which may include reads
         self.is_replayed: bool = False  # another process has run the entry, and answered it
         self.leader_ms: int = 0  # the leader's clock while it serves a read, else log time
         self.read_picks: int = 0  # reads that have drawn random numbers

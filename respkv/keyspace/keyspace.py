@@ -511,7 +511,7 @@ class Keyspace:
     def time_reply(self) -> list[bytes]:
         """Return the reply of TIME for the running command: Unix seconds and microseconds."""
         context = self.context
-        is_in_entry = context.applying or context.effects is not None
+        is_in_entry = context.applying or context.in_batch or context.effects is not None
         log_us = self.local.clock.read_us(context.leader_ms, is_in_entry)
         unix_us = 1000 * self.to_unix_ms(log_us // 1000) + log_us % 1000
         return [b"%d" % (unix_us // 1_000_000), b"%d" % (unix_us % 1_000_000)]

@@ -197,7 +197,7 @@ def is_plain_read(argvs: list[Argv]) -> bool:
         command = command.subcommands.get(argv[1].upper())
     if command is None or command.flags & INDEXED:
         return False
-    return command.flags & (READONLY | MAY_STORE) != 0 or command.name == b"EXEC"
+    return command.flags & (READONLY | MAY_STORE) != 0 or command.name in (b"EXEC", b"TIME")
 
 
 def _is_read(item: Item) -> bool:
@@ -218,6 +218,11 @@ def database_number(argv: Argv, databases: int) -> int:
     if not 0 <= number < databases:
         raise InvalidDatabase()
     return number
+
+
+def time_in_pipeline(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Answer TIME as a read, so that it lies between the times of the commands around it."""
+    return keyspace.time_reply()
 
 
 def select_in_transaction(keyspace: Keyspace, argv: Argv) -> Reply:

@@ -49,11 +49,12 @@ from respkv.node.pubsub.broker import Subscriptions
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.loop import Timer
 from respkv.replica.apply.transaction import execute
-from respkv.replica.batch import database_number
+from respkv.replica.batch import database_number, time_in_pipeline
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
+from respkv.semantics import LOG_TIME_SEMANTICS
 from respkv.wire.reply import OK, Reply, is_error
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -458,6 +459,8 @@ class Dispatcher(Session):
                 self._wait_until_answered(command, argv)
         elif name == b"WATCH":
             self.multi.watch(self, argv)
+        elif name == b"TIME" and not node.router.is_idle(self):
+            self._submit_time(command, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
             self._retry_soon(command, argv)
         elif (
@@ -472,6 +475,14 @@ class Dispatcher(Session):
             reply = _run_timed(command.handler, self, argv)
             if reply is not LATER and reply is not LATER_UNTIMED:
                 node.router.answer(self, reply)
+
+    def _submit_time(self, command: Command, argv: Argv) -> None:
+        """Read the time after the client's earlier commands, and if possible before its later ones."""
+        node = self.node
+        if node.in_cluster_mode or node.environment.semantics < LOG_TIME_SEMANTICS:
+            self._run_in_order(command, argv)
+        else:
+            node.router.submit_read(self, command.with_handler(time_in_pipeline), [argv])
 
     def _run_in_order(self, command: Command, argv: Argv) -> None:
         """Run a connection command when its reply is due. Later commands are submitted meanwhile."""

@@ -21,7 +21,14 @@ from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead
 from respkv.replica.apply.effects_log import encode_watched, read_watched
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import TICKET_COMMAND, DeferredReply, Transaction
-from respkv.replica.batch import LOCAL, Batch, Handler, Item, select_in_transaction
+from respkv.replica.batch import (
+    LOCAL,
+    Batch,
+    Handler,
+    Item,
+    select_in_transaction,
+    time_in_pipeline,
+)
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import EncodedReply, Reply, encode
@@ -147,6 +154,8 @@ def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     command = lookup(argv[0])
     if command is None:
         raise InvariantViolation(f"unknown command in a forwarded batch: {argv[0]!r}")
+    if command.name == b"TIME":
+        return time_in_pipeline
     if command.flags & PUBSUB:
         return Publication(command.name == b"SPUBLISH", lambda *_: 0)  # the follower counts
     if command.subcommands and len(argv) > 1:

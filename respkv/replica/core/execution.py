@@ -71,6 +71,7 @@ class Executor:
         keyspace = replica.keyspace
         ready = keyspace.blocked.ready
         keyspace.context.publish = self._runtime.notifier.publish
+        keyspace.context.in_batch = True
         for client, handler, argvs, db, kind, principal in items:
             self.items_begun += 1
             if kind == LOCAL:
@@ -118,7 +119,7 @@ class Executor:
                 if keyspace.blocked.answered:
                     self._blocked.answer_unblocked(replica)
                 replica.notify_changes(client)
-        keyspace.context.applying = False
+        keyspace.context.applying = keyspace.context.in_batch = False
         keyspace.context.publish = None
 
     def speculate(self, replica: ReplicaBase, batch: Batch) -> bool:

@@ -80,6 +80,20 @@ def test_time_is_constant_in_a_script_and_lies_between_two_plain_readings():
             assert to_us(before) <= to_us(first) == to_us(second) <= to_us(node.call("TIME"))
 
 
+@pytest.mark.parametrize("kind", [SimulatedServer, SimulatedReplicatedCluster])
+def test_plain_time_keeps_its_place_in_a_pipeline(kind):
+    with kind() as cluster:
+        for node in cluster.nodes:
+            assert is_rising(node.pipeline(*[TIME, "TIME"] * 3))
+            first, time, second = node.pipeline("XADD s * f v", "TIME", "XADD s * f v")
+            assert int(first[:13]) <= to_us(time) // 1000 <= int(second[:13])
+
+
+def test_plain_time_follows_an_earlier_script_in_cluster_mode():
+    with SimulatedCluster() as cluster:
+        assert is_rising(cluster.leader_of(b"n").pipeline(TIME, TIME, "TIME"))
+
+
 def test_time_in_a_transaction_is_that_of_its_stream_ids():
     with SimulatedReplicatedCluster() as cluster:
         for node in cluster.nodes:
