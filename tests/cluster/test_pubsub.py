@@ -355,10 +355,9 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
             sender.call("PUBLISH", "news", "before")
             assert lost.reply() == listener.reply() == [b"message", b"news", b"before"]
             killed.kill()
-            assert lost.reply() == lost_shard.reply() == listener.reply() == "closed"
-            with listening(other, "SUBSCRIBE", "news") as again:
-                sender.call("PUBLISH", "news", "while it is gone")
-                assert again.reply() == [b"message", b"news", b"while it is gone"]
+            assert lost.reply() == lost_shard.reply() == "closed"
+            sender.call("PUBLISH", "news", "while it is gone")
+            assert listener.reply() == [b"message", b"news", b"while it is gone"]
             leader = killed
             with contextlib.ExitStack() as stack:
                 moved: list[Client] = []

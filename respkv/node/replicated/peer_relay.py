@@ -136,7 +136,7 @@ class PeerRelay:
             flags |= AWAITS_CHANGES if self._node.tracking.has_listeners else 0
             self._streams.set_status(flags, self._sequencer.reported_term)
         else:
-            self._streams.set_status(OWES_MESSAGES, 0)  # any client may publish at any time
+            self._streams.set_status(0, 0)  # as in Redis Cluster, a failure disconnects nobody else
 
     def peer_reached(self, node: int) -> None:
         """Tell a peer at once whether it has missed anything."""

@@ -246,7 +246,7 @@ def test_messages_are_not_numbered_before_the_upgrade(group: SimulatedReplicated
 
 
 @pytest.mark.slow
-def test_in_cluster_mode_any_failed_node_is_a_gap_and_a_stopped_one_is_not() -> None:
+def test_in_cluster_mode_a_stopped_or_failed_node_disconnects_nobody_else() -> None:
     with SimulatedCluster(*EVENTS) as cluster:
         staying, stopping, failing = cluster.nodes
         subscriber, events = Listener(staying), Listener(staying, TO_EVENTS)
@@ -261,7 +261,7 @@ def test_in_cluster_mode_any_failed_node_is_a_gap_and_a_stopped_one_is_not() -> 
         cluster.advance(0.5)
         again = Listener(staying)
         cluster.start(failing)
-        assert closed([subscriber, events, again]) == [True, False, False]
+        assert closed([subscriber, events, again]) == [False, False, False]
 
 
 # --- random faults -------------------------------------------------------------------------------
@@ -270,13 +270,14 @@ def test_in_cluster_mode_any_failed_node_is_a_gap_and_a_stopped_one_is_not() -> 
 def inject_fault(cluster: SimulatedCluster, rng: random.Random) -> None:
     node = rng.choice(cluster.nodes)
     faults: list[tuple[Callable[[], object], Callable[[], object]]] = [
-        (node.kill, node.launch),
         (partial(stop, cluster, node), node.launch),
         (node.pause, node.resume),
         (partial(cluster.cut, node), partial(cluster.heal, False)),
         (partial(cluster.cut, node, False), partial(cluster.heal, False)),
         (partial(node.hang_disk, 1), lambda: None),
     ]
+    if isinstance(cluster, SimulatedReplicatedCluster):  # else it takes its last messages along
+        faults.insert(0, (node.kill, node.launch))
     begin, end = rng.choice(faults)
     begin()
     cluster.advance(rng.choice([0.01, 0.05, 0.3, 0.8, 1.5, 3]))
