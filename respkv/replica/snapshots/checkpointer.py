@@ -6,7 +6,6 @@ from enum import Enum, auto
 from functools import partial
 from typing import Final
 
-from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint
 from respkv.keyspace.snapshots.unsaved import dirty_bytes, rewrite_files
 from respkv.log.snapshot import SnapshotName, snapshot_name
@@ -38,10 +37,11 @@ class Reason(Enum):
     DIGEST = auto()  # the replicas are to be compared
 
 
-def _has_unsaved_doubts(keyspace: Keyspace) -> bool:
+def _has_unsaved_doubts(replica: Replica) -> bool:
     """Return whether a replay has met lost values, of whose effects a checkpoint knows nothing."""
-    calls = keyspace.blocked.by_id.values()
-    return bool(keyspace.unknown_counters) or any([call.is_doubtful for call in calls])
+    if replica.keyspace.unknown_counters and not replica.serving:  # only the replay needs them
+        return True
+    return any([call.is_doubtful for call in replica.keyspace.blocked.by_id.values()])
 
 
 class Checkpointer:
@@ -121,7 +121,7 @@ class Checkpointer:
         # After a restart, a replica must know whether it has skipped the entry that a VOID names.
         has_voids = any([by > replica.applied_index for by in replica.raft.voids.values()])
         lacks_file = any([file.is_condemned for file in replica.store.records.files.values()])
-        is_in_doubt = has_voids or _has_unsaved_doubts(replica.keyspace)
+        is_in_doubt = has_voids or _has_unsaved_doubts(replica)
         return not (lacks_file or replica.state.is_lost or replica.awaits_record or is_in_doubt)
 
     def save(self, then: Callable[[bool], None], is_urgent: bool) -> None:
