@@ -158,7 +158,7 @@ BUGS = [
         "pipeline: a follower separates reads from scripts",
         "replica/core/base.py",
         [("is_speculative = is_speculative or is_plain_read(argvs)", "pass")],
-        test=_PIPELINES + "test_a_pipeline_is_not_interleaved[follower]",
+        test=_PIPELINES + "test_a_followers_reads_and_scripts_share_one_entry",
     ),
     PlantedBug(
         "pipeline: a full entry is sealed midway",

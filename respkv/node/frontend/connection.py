@@ -222,6 +222,8 @@ class Connection(Dispatcher):
     def _submit_gathered(self) -> None:
         if self._gathers:
             self._gathers, self.pipeline = False, None
+            if self.node.router is not self.node.replica:  # `cluster shard` has closed the client
+                self.held = []
             self.node.replica.release_barrier(self)
 
     def _prefetch(self, runs: list[Run]) -> None:

@@ -21,10 +21,10 @@ from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 
 PUBLISHES: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
-Run = Callable[[Session, Argv], Reply]
+Publish = Callable[[Session, Argv], Reply]
 
 
-def hold(node: Node, session: Session, command: Command, argv: Argv, run: Run) -> None:
+def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publish) -> None:
     """Submit PUBLISH or SPUBLISH of a client that is not idle; `run` publishes the message."""
     router = node.router
     if isinstance(router, ClusterRouter):
@@ -43,7 +43,7 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Run) -
         router.answer_in_order(session, run, argv)
 
 
-def _publish_if_leading(router: ClusterRouter, run: Run, session: Session, argv: Argv) -> Reply:
+def _publish_if_leading(router: ClusterRouter, run: Publish, session: Session, argv: Argv) -> Reply:
     if router.leads(argv[1]):
         return run(session, argv)
     return router.redirection(session, slot_of(argv[1]))

@@ -254,7 +254,7 @@ class Multi:
             watches.release()
         if publish is not None and isinstance(router, ClusterRouter):
             router.call_in_order(session, publish)
-        if self._selects or is_awaited:
+        if is_awaited or (self._selects and _may_change_db(transaction, session.db)):
             # The selected database is known only once the transaction has run, or was aborted.
             session.call_when_answered(partial(_select_after, session, transaction, self._selects))
 
@@ -365,6 +365,12 @@ def _run_indexed_as_user(session: Session, transaction: Transaction) -> None:
         command = lookup(argv[0])
         if not local and command is not None and command.flags & INDEXED:
             transaction.commands[position] = session.as_user(command).handler, argv, False
+
+
+def _may_change_db(transaction: Transaction, db: int) -> bool:
+    """Return False if the last SELECT returns to `db`, so that the outcome does not matter."""
+    selects = [each[1] for each in transaction.commands if each[0] is select_in_transaction]
+    return len(selects) > 0 and selects[-1][1] != b"%d" % db
 
 
 def _select_after(session: Session, transaction: Transaction, selects: bool) -> None:

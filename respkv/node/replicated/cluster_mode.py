@@ -19,7 +19,8 @@ def route_clients(node: Node, router: ClusterRouter) -> None:
     connections = [each for each in node.clients.values() if isinstance(each, Connection)]
     for each in connections:
         each.send_replies()  # a SELECT inside MULTI takes effect with its reply
-        if each.db or any([db for db, _ in each.watched_keys()]):
+        # A barrier remains only if a pipeline waits for the peers. None of it has been submitted.
+        if each.barriers or each.db or any([db for db, _ in each.watched_keys()]):
             each.close_now()
     node.router = router
     for each in connections:

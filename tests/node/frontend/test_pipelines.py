@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from hashlib import sha1
 from typing import Any
 
@@ -35,6 +36,7 @@ SHAPES: list[list[Command]] = [
     [GET, "MULTI", "SET {t}a 1", "SET {t}b 1", "PUBLISH news x", "EXEC", GET, INCR],
     [GET, "RESPKV.ONCE me 1 SET {t}a 1", GET, "RESPKV.ONCE you 1 STRLEN {t}a", INCR],
     [GET, "CLIENT LIST", GET],
+    [GET, "MULTI", "SELECT 0", "SET {t}a 1", "EXEC", INCR],
     [INCR, ["SCRIPT", "LOAD", "return 1"], "SCRIPT EXISTS 0", "CLIENT KILL ID 999999", GET, INCR],
     [*[GET, "STRLEN {t}n"] * 15, GET, INCR],
 ]
@@ -167,6 +169,16 @@ def test_a_pipeline_is_not_divided_by_costly_commands_or_long_replies() -> None:
             check(client, [GET, "LRANGE {t}list 0 -1", GET])
 
 
+def test_a_followers_reads_and_scripts_share_one_entry() -> None:
+    with placed("follower") as place:
+        client, raft = place.node.raw_client(), place.node.machine.node.replica.raft
+        assert client.call("SET", "{t}n", "1") == b"OK"
+        before = raft.last_index
+        replies = client.pipeline(GET, INCR_BY_SCRIPT, GET, INCR, "OBJECT ENCODING {t}n")
+        assert replies == [b"1", 2, b"2", 3, b"int"]
+        assert raft.last_index == before + 1
+
+
 @everywhere
 def test_reads_alone_cost_no_entry(name: str) -> None:
     with placed(name) as place:
@@ -187,3 +199,31 @@ def test_a_read_costs_no_entry_for_a_write_to_another_partition() -> None:
         before = read.raft.last_index
         assert place.node.pipeline(GET, ["INCR", other]) == [None, 1]
         assert read.raft.last_index == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["leader", "lease", "follower"])
+def test_a_pipeline_is_not_interleaved_during_requested_failovers(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR.split(), INCR_BY_SCRIPT):
+        client = place.node.raw_client()
+        for _ in range(2):
+            leader = place.cluster.leader()
+            failover = place.cluster.spawn(partial(leader.call, "SENTINEL", "FAILOVER", "mymaster"))
+            check_all(client, SHAPES[:10])
+            assert failover.result() == b"OK"
+            while leader.machine.node.replica.leads:
+                check_all(client, SHAPES[:10])
+
+
+def test_a_read_stays_with_a_deletion_while_memory_is_full() -> None:
+    with placed("leader") as place:
+        tokens = [f"token:{number}" for number in range(10)]
+        place.node.pipeline(*[f"SET {token} user" for token in tokens])
+        assert place.node.call("CONFIG", "SET", "maxmemory", "1") == b"OK"
+        place.cluster.advance(0.5)
+        assert "OOM" in str(place.node.call("SET", "more", "x"))
+        clients = [node.raw_client() for node in place.writable * 2]
+        for token in tokens:
+            for client in clients:
+                client.send_all(f"GET {token}", f"DEL {token}")
+            assert [client.replies(2)[0] for client in clients].count(b"user") == 1

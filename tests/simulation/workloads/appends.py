@@ -53,18 +53,25 @@ class Appends:
         self.histories[slot] = []
         self._appends[slot] = 0
 
-    def transaction(self, slot: bytes) -> Transaction:
+    def transaction(self, slot: bytes, steps_min: int = 1) -> Transaction:
         """Return a new transaction on a slot that is in use; it counts as refused until sent."""
         world = self._world
         steps = []
-        for _ in range(world.between(1, STEPS_MAX)):
+        for _ in range(world.between(steps_min, STEPS_MAX)):
             key = key_of(slot, world.rng.below(KEYS_PER_SLOT))
-            if world.happens(500):
-                self._next_token += 1
-                self._appends[slot] += 1
-                steps.append(Step(APPEND, key, b"%d" % self._next_token))
-            else:
-                steps.append(Step(READ, key))
+            steps.append(self._append(slot, key) if world.happens(500) else Step(READ, key))
+        return self._add(slot, steps)
+
+    def conflicting_transaction(self, slot: bytes) -> Transaction:
+        """Like `transaction`, but it appends to every key of the slot."""
+        return self._add(slot, [self._append(slot, read.key) for read in reads_of(slot)])
+
+    def _append(self, slot: bytes, key: bytes) -> Step:
+        self._next_token += 1
+        self._appends[slot] += 1
+        return Step(APPEND, key, b"%d" % self._next_token)
+
+    def _add(self, slot: bytes, steps: list[Step]) -> Transaction:
         transaction = Transaction(steps, refused=True)
         self.histories[slot].append(transaction)
         if self._appends[slot] >= APPENDS_PER_SLOT_MAX:

@@ -105,6 +105,15 @@ class SimulatedClient:
             self._node_id = node.id
             self._next()
 
+    def rivals(self) -> list["SimulatedClient"]:
+        """Return the other clients of this workload that are idle."""
+        others = [each for each in self.cluster.clients if isinstance(each, SimulatedClient)]
+        return [
+            each
+            for each in others
+            if each is not self and each._source is self._source and not each.waits
+        ]
+
     def give_up(self, connection: SimulatedConnection, call: Observed) -> None:
         """Close the connection of a blocking call, and immediately reconnect to the same node."""
         if connection is self.connection and connection.open and not call.answered:

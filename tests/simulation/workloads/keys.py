@@ -1,6 +1,7 @@
 """The key-value workload, which records a history for every key."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hiredis import ReplyError
@@ -82,6 +83,7 @@ class Workload:
         self._world = world
         self._weights: dict[bytes, int] = {}  # key → the cost of checking its history
         self._keys: list[bytes] = []
+        self._contested: dict[int, bytes] = {}  # client → the slot that it writes to next
         self._probes: list[bytes] = []
         self._next_key = 0
         self._next_value = 0
@@ -98,12 +100,15 @@ class Workload:
             return [self._set(self._probes[self._world.rng.below(len(self._probes))])]
         if client.swap is not None:
             return [self._finish_swap(client)]
+        slot = self._contested.pop(client.number, b"")
+        if slot in self.appends.slots:
+            return [self._pipeline(self.appends.conflicting_transaction(slot))]
         roll = self._world.rng.below(100)
         if roll < 15:
             return self._begin_swap(client)
         if roll < 35:  # few other calls, so that the pipeline stays short
             before = [self._random_call(client) for _ in range(self._world.rng.below(2))]
-            return [*before, self._pipeline(client)]
+            return [*before, self._contested_pipeline(client)]
         return [self._random_call(client) for _ in range(self._world.between(1, self.calls_max))]
 
     # --- keys and values -----------------------------------------------------------------------
@@ -277,22 +282,30 @@ class Workload:
 
         return Call("dbsize", b"", None, lambda connection: connection.command(0, b"DBSIZE"), done)
 
-    def _new_transaction(self, client: "SimulatedClient") -> Transaction:
-        """Return a transaction on one slot, usually a slot that the client's node leads."""
+    def _pick_slot(self, client: "SimulatedClient") -> bytes:
+        """Return a slot for a transaction, usually one that the client's node leads."""
         slots = self.appends.slots
         if not self._world.happens(self.strays):
             slots = [slot for slot in slots if client.expects_here(slot)] or slots
-        return self.appends.transaction(slots[self._world.rng.below(len(slots))])
+        return slots[self._world.rng.below(len(slots))]
 
-    def _pipeline(self, client: "SimulatedClient") -> Call:
-        transaction = self._new_transaction(client)
+    def _contested_pipeline(self, client: "SimulatedClient") -> Call:
+        """Return a pipeline, and let another client write to its keys at about the same time."""
+        world, slot, rivals = self._world, self._pick_slot(client), client.rivals()
+        if rivals and client.connection is not None:
+            rival = rivals[world.rng.below(len(rivals))]
+            self._contested[rival.number] = slot
+            world.after(world.between(0, MILLISECOND), partial(rival.hurry, client.connection.node))
+        return self._pipeline(self.appends.transaction(slot, steps_min=2))
+
+    def _pipeline(self, transaction: Transaction) -> Call:
         pipeline = AppendPipeline(self._world, transaction, self.by_scripts > 0)
         call = Call("pipeline", transaction.steps[0].key, None, pipeline.submit, pipeline.done)
         call.is_pipeline = True
         return call
 
     def _append_and_read(self, client: "SimulatedClient") -> Call:
-        transaction = self._new_transaction(client)
+        transaction = self.appends.transaction(self._pick_slot(client))
         submit = self.appends.submit(transaction, with_picks=self.databases > 1)
         call = Call(
             "appends", transaction.steps[0].key, None, submit, self.appends.done(transaction)
