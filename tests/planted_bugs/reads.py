@@ -148,6 +148,7 @@ BUGS = [
             ("return not (self._is_next_in_log() or self.refusals.flags & WRITE)", "return False"),
             ("pipeline.answered.append(record)", "pass"),
         ],
+        share="shortages",  # its first seeds have leases
     ),
     PlantedBug(
         "pipeline: PUBLISH suspends its connection",
