@@ -160,10 +160,12 @@ class Connection(Dispatcher):
         while runs:
             if runtime.storage.budget.is_partial and self.authenticated and self._waiting is None:
                 self._prefetch(runs)
-            if self._waiting is None:
+            if self._waiting is not None:
+                self._waiting.extend(runs)
+            elif len(runs) > 1 or len(runs[0][0]) > 1 or self.has_held_message:
                 self._dispatch_all(runs)
             else:
-                self._waiting.extend(runs)
+                self.dispatch(runs[0][0], runs[0][1])
             # Only the first run can have begun in earlier data.
             if len(data) + len(runs[0][1]) >= node.large_request_bytes:
                 self.record_large_requests(runs)
@@ -209,7 +211,7 @@ class Connection(Dispatcher):
                 break
         if not awaits_peers:
             self._submit_gathered()
-            self.pipeline = outer
+            self.pipeline, self._confirms_first = outer, False
         self._in_short_pipeline = was_short
         if is_short and self._streamed.is_pending:
             self._suspend(STREAMING)
@@ -486,7 +488,8 @@ class Connection(Dispatcher):
         """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
-        self.keep_replies()
+        if self.pipeline is not None:
+            self.keep_replies()
         if self._streamed.is_pending:
             self._begin_long()
             return

@@ -103,7 +103,6 @@ class Dispatcher(Session):
 
     def look_ahead(self, runs: list[Run]) -> Pipeline | None:
         """Prepare for requests that are dispatched together; return None for a single command."""
-        self._confirms_first = False
         if len(runs) == 1 and len(runs[0][0]) == 1:
             return None
         node, pipeline, prepared = self.node, describe(runs), self._prepared

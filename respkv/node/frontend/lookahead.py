@@ -31,18 +31,25 @@ from respkv.replica.pipeline import BYTES_MAX, COMMANDS_MAX, Pipeline
 from respkv.wire.run import Argv, Run
 
 NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
+_NOT_PLAIN: Final = NOT_ORDINARY | SPECULATIVE | INTERNAL
 _ONCE: Final = once.ONCE
 
 
 def describe(runs: list[Run]) -> Pipeline:
     """Return the pipeline of these requests. Of a long one, only the first runs are examined."""
     pipeline = Pipeline(False, 0)
-    commands = 0
+    commands = size = 0
     is_queued = writes = False  # within MULTI, and whether that transaction writes
-    for position in range(min(len(runs), COMMANDS_MAX)):
-        argvs, raw = runs[position]
+    for argvs, raw in runs if len(runs) <= COMMANDS_MAX else runs[:COMMANDS_MAX]:
         commands += len(argvs)
-        pipeline.size += len(raw)
+        size += len(raw)
+        command = TABLE.get(argvs[0][0])
+        if command is not None and not (command.flags & _NOT_PLAIN or command.subcommands):
+            if command.flags & WRITE:
+                pipeline.reads_before_write, writes = pipeline.has_reads, True
+            elif not is_queued:
+                pipeline.has_reads = True
+            continue
         command = _command_of(argvs[0])
         if command is None:
             continue
@@ -62,7 +69,8 @@ def describe(runs: list[Run]) -> Pipeline:
             writes = True
         elif not is_queued:
             pipeline.has_reads = True
-    pipeline.is_short = max(commands, len(runs)) <= COMMANDS_MAX and pipeline.size <= BYTES_MAX
+    pipeline.size = size
+    pipeline.is_short = max(commands, len(runs)) <= COMMANDS_MAX and size <= BYTES_MAX
     return pipeline
 
 
