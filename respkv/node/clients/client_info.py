@@ -51,7 +51,7 @@ def flags_of(client: Session) -> str:
         flags += "P"
     if client.transaction:
         flags += "x"
-    if client.is_waiting:
+    if client.is_reported_blocked:
         flags += "b"
     if tracking is not None:
         flags += "t" + ("R" if tracking.broken_redirect else "") + ("B" if tracking.bcast else "")

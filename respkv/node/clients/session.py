@@ -175,6 +175,14 @@ class Session(Client):
         """Whether requests are suspended until `resume`."""
         raise NotImplementedError
 
+    @property
+    def is_reported_blocked(self) -> bool:
+        """Whether Redis would call the client blocked: in a blocking command, WAIT or a pause.
+
+        A blocking command that is not applied yet does not count: a push could still precede it.
+        """
+        return False
+
     def requests_waiting(self) -> list[Run] | None:
         """Return the requests that wait for `resume`, or None if none are suspended."""
         raise NotImplementedError

@@ -522,6 +522,12 @@ class Dispatcher(Session):
                 wait.timeout_ms / 1000, lambda: wait.end(b"TIMEOUT")
             )
 
+    @property
+    def is_reported_blocked(self) -> bool:
+        node = self.node
+        is_paused = node.pause.holds(self) or node.sharding_pause.holds(self)
+        return self.blocked is not None or is_paused or node.replication_waits.has(self)
+
     def unblocked(self) -> None:
         self.blocked = None
         self.acl_state = UNKNOWN  # the ACL may have changed while the client was blocked
