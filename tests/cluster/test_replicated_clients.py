@@ -104,6 +104,21 @@ def test_counts_are_right_after_a_node_was_lost_and_came_back() -> None:
                 wait_until(lambda: client.publish("news", "hello") == 2)
 
 
+def test_an_unknown_script_is_refused_behind_a_message_that_waits_for_a_commit(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    for node in server.nodes:
+        with node.raw_client() as client:
+            for each in server.nodes:
+                each.hang_disk(0.2)
+            client.send_all("SET k 1", "PUBLISH news x")
+            server.advance(0.05)
+            client.send_all("GET k", f"EVALSHA {'0' * 40} 0")
+            *replies, error = client.replies(4)
+            assert replies == [b"OK", 0, b"1"]
+            assert str(error).startswith("NOSCRIPT")
+
+
 # --- clients -----------------------------------------------------------------------------------
 
 
@@ -179,6 +194,21 @@ def test_client_unblock_unblocks_a_client_of_any_node(server: SimulatedReplicate
         wait_until(lambda number=number: server.clients[0].client_unblock(number))
         assert waiting.result() is None
         blocked.close()
+
+
+def test_a_client_is_listed_as_blocked_only_once_its_command_has_taken_effect(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    leader = server.leader()
+    with leader.raw_client() as reader:
+        listing = ("CLIENT", "LIST", "ID", b"%d" % reader.call("CLIENT", "ID"))
+        for follower in server.followers():
+            follower.hang_disk(0.5)
+        reader.send("XREAD", "BLOCK", "0", "STREAMS", "events", "$")
+        server.advance(0.1)
+        assert b" flags=N " in leader.call(*listing)
+        server.advance(1)
+        assert b" flags=b " in leader.call(*listing)
 
 
 @contextlib.contextmanager

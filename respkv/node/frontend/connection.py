@@ -198,10 +198,11 @@ class Connection(Dispatcher):
         must_gather = is_short and not self._gathers and self.will_ask_peers(runs)
         awaits_peers = False
         for position, (argvs, raw) in enumerate(runs):
-            if must_gather and uses_keyspace(argvs):
-                must_gather, self._gathers = False, True
-                self.barriers += 1
             if not (self.has_held_message and self.waits_for_messages(argvs)):
+                # Not sooner: with this barrier the client is never idle, and would wait forever.
+                if must_gather and uses_keyspace(argvs):
+                    must_gather, self._gathers = False, True
+                    self.barriers += 1
                 self.dispatch(argvs, raw)
             if self.closing:
                 break
