@@ -42,6 +42,7 @@ GROUPS = {
         "rolling-upgrade": "tests.processes.rolling_upgrade",
         "released-directories": "tests.processes.released_directories",
         "long-replies": "tests.processes.long_replies",
+        "idioms": "tests.idioms.__main__",
         "backlog": "tests.storage.backlog",
         "soak": "tests.processes.soak",
         "backup-moments": "tests.backup.moments",
