@@ -6,7 +6,8 @@ Each round runs every idiom over own and over shared connections, and at least o
 The servers are started (three nodes in replicated mode by default), or already run on `--ports` of
 localhost. There the idioms use and delete only keys that begin with `{idiom-`, and those that would
 change the configuration are left out. With `--faults`, something else kills or freezes the nodes: a
-run that loses a connection or is refused then counts as interrupted, and not as failed.
+run that loses a connection or is refused then counts as interrupted, and not as failed. The
+idioms that count subscribers or rely on the order of blocked clients are then left out.
 """
 
 import argparse
@@ -65,6 +66,7 @@ def run_rounds(ports: list[int], options: argparse.Namespace) -> dict[Idiom, Cou
         for idiom in IDIOMS
         if any(text in idiom.name for text in options.only)
         and (idiom.in_cluster or not is_cluster)
+        and (idiom.with_faults or not options.faults)
         and not (idiom.configures and options.ports)
         for is_shared in (False, True)
     ]

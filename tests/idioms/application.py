@@ -84,15 +84,18 @@ class Idiom:
     origin: str  # the library or manual whose pattern it follows
     in_cluster: bool  # False: it relies on something that Redis Cluster does not offer
     configures: bool  # it changes options of the servers
+    with_faults: bool  # False: an election or a frozen node may break its invariant
 
     @property
     def name(self) -> str:
         return f"{self.run.__module__.rpartition('.')[2]}.{self.run.__name__}"
 
 
-def idiom(origin: str, in_cluster: bool = True, configures: bool = False) -> Callable[..., Idiom]:
+def idiom(
+    origin: str, in_cluster: bool = True, configures: bool = False, with_faults: bool = True
+) -> Callable[..., Idiom]:
     """Declare an idiom in a module of the catalog."""
-    return lambda run: Idiom(run, origin, in_cluster, configures)
+    return lambda run: Idiom(run, origin, in_cluster, configures, with_faults)
 
 
 def unique() -> str:

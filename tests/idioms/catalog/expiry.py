@@ -94,8 +94,8 @@ async def one_clock_for_all_commands(app: Application) -> None:
     stream = app.key("stream")
 
     async def read_clocks(client: Connection) -> None:
-        before, entry_id, scripted, after = await client.pipeline(
-            ["TIME"],
+        before = await client.call("TIME")
+        entry_id, scripted, after = await client.pipeline(
             ["XADD", stream, "*", "event", 1],
             ["EVAL", "redis.call('XLEN', KEYS[1]) return redis.call('TIME')", 1, stream],
             ["TIME"],

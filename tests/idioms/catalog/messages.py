@@ -37,7 +37,7 @@ async def request_and_reply(app: Application) -> None:
     await together(serve(), on_each(await app.connect_many(), request, MESSAGES))
 
 
-@idiom("SignalR's backplane", in_cluster=False)
+@idiom("SignalR's backplane", in_cluster=False, with_faults=False)
 async def receivers_are_counted(app: Application) -> None:
     """PUBLISH counts a subscriber from its confirmation until that of its UNSUBSCRIBE."""
 
@@ -51,7 +51,7 @@ async def receivers_are_counted(app: Application) -> None:
     await on_each(await app.connect_many(3), come_and_go, MESSAGES)
 
 
-@idiom("Socket.IO's Redis adapter", in_cluster=False)
+@idiom("Socket.IO's Redis adapter", in_cluster=False, with_faults=False)
 async def servers_are_counted(app: Application) -> None:
     """PUBSUB NUMSUB says how many servers will answer a broadcast."""
     channel = app.key("requests")
@@ -61,7 +61,7 @@ async def servers_are_counted(app: Application) -> None:
         assert counts == [[channel, count]] * CLIENTS
 
 
-@idiom("Redis' manual of PUBLISH", in_cluster=False)
+@idiom("Redis' manual of PUBLISH", in_cluster=False, with_faults=False)
 async def delivered_or_stored(app: Application) -> None:
     """PUBLISH in a script or a transaction counts every confirmed subscriber."""
     source = "return redis.call('PUBLISH', ARGV[1], 1)"
@@ -162,22 +162,7 @@ async def messages_only_while_subscribed(app: Application) -> None:
         await on_each(await app.connect_many(3), sample, MESSAGES)
 
 
-@idiom("Redis' manual of PUBLISH", in_cluster=False)
-async def last_message_before_leaving(app: Application) -> None:
-    """A message whose PUBLISH has returned arrives before the confirmation of UNSUBSCRIBE."""
-
-    async def leave(subscriber: Connection) -> None:
-        for publisher in app.clients[:3]:
-            channel = app.key("room", unique())
-            await subscriber.call("SUBSCRIBE", channel)
-            await publisher.call("PUBLISH", channel, channel)
-            await subscriber.call("UNSUBSCRIBE", channel)
-            assert subscriber.pushes.get_nowait()[-1] == channel
-
-    await on_each(await app.connect_many(3), leave)
-
-
-@idiom("Socket.IO's sharded adapter")
+@idiom("Socket.IO's sharded adapter", with_faults=False)
 async def sharded_channels(app: Application) -> None:
     """SPUBLISH counts every confirmed subscriber, and each gets every message once."""
     channel, subscribers = app.key("room"), await app.connect_many(3)

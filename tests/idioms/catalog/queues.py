@@ -72,7 +72,7 @@ async def workers_with_timeouts(app: Application) -> None:
     assert sorted(ran) == sorted(jobs)
 
 
-@idiom("Redis' manual of BLPOP")
+@idiom("Redis' manual of BLPOP", with_faults=False)
 async def longest_waiting_worker_first(app: Application) -> None:
     """Blocked workers are served in the order of blocking, before the pusher's next command."""
     queue = app.key("queue")
