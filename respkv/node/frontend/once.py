@@ -40,7 +40,7 @@ from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
-ONCE: Final = TABLE[b"RESPKV.ONCE"]
+ONCE: Final[Command] = TABLE[b"RESPKV.ONCE"]
 PIPELINE: Final = Command(
     "RESPKV.PIPELINE", once, 2, WRITE | INTERNAL | SKIP_MONITOR, (), "internal", (), ()
 )
