@@ -33,6 +33,7 @@ class Transaction:
     invoked: int = 0
     completed: int = UNKNOWN
     refused: bool = False
+    is_pipeline: bool = False  # sent without MULTI
 
     @property
     def known(self) -> bool:

@@ -157,8 +157,17 @@ class Appends:
                 "transactions of unknown outcome",
                 sum(not (t.known or t.refused) for t in history),
             )
+            _drop_refused_steps(history)
             found = anomalies(history)
             if found:
                 raise Violation(f"slot {slot!r}: {found[0]}")
         if self._picks >= RANDOM_KEYS_SAMPLES and self._equal_picks == self._picks:
             raise Violation(f"RANDOMKEY twice in a transaction: {self._picks} times the same key")
+
+
+def _drop_refused_steps(history: list[Transaction]) -> None:
+    """A pipeline's commands may fail one by one. Without replies, the final values show which."""
+    seen = {token for each in history for step in each.steps for token in step.value or ()}
+    for each in history:
+        if each.is_pipeline and not each.known:
+            each.steps = [step for step in each.steps if step.token in seen]

@@ -30,7 +30,7 @@ class AppendPipeline:
 
     def __init__(self, world: World, transaction: Transaction, with_scripts: bool) -> None:
         self._world = world
-        self._transaction = transaction
+        self._transaction, transaction.is_pipeline = transaction, True
         self._commands: list[list[bytes]] = []
         self._positions: list[int] = []  # of the steps among the commands
         for step in transaction.steps:
