@@ -475,7 +475,7 @@ class Databases:
     def __init__(self, count: int, backing: Backing) -> None:
         self._count = count
         self._backing = backing
-        self._by_number: dict[int, Database] = {}
+        self._by_number: list[Database | None] = []
         self._items: list[tuple[int, Database]] = []
         self._values: list[Database] = []
 
@@ -483,7 +483,7 @@ class Databases:
         return self._count
 
     def __getitem__(self, db: int) -> Database:
-        database = self._by_number.get(db)
+        database = self._by_number[db] if 0 <= db < len(self._by_number) else None
         if database is None:
             database = self[db] = Database(self._backing)
         return database
@@ -491,13 +491,16 @@ class Databases:
     def __setitem__(self, db: int, database: Database) -> None:
         if not 0 <= db < self._count:
             raise IndexError(f"database {db} is out of range")
+        self._by_number += [None] * (db + 1 - len(self._by_number))
         self._by_number[db] = database
         self._items, self._values = [], []
 
     def items(self) -> list[tuple[int, Database]]:
         """Return the databases that exist, with their numbers, in ascending order."""
         if not self._items:
-            self._items = [(db, self._by_number[db]) for db in sorted(self._by_number)]
+            self._items = [
+                (db, each) for db, each in enumerate(self._by_number) if each is not None
+            ]
         return self._items
 
     def values(self) -> list[Database]:
@@ -509,7 +512,8 @@ class Databases:
     def resize(self, count: int) -> list[Database]:
         """Keep `count` databases, or more if later ones hold keys; return those that are removed."""
         self._count = max([count, *[db + 1 for db, each in self.items() if each.size()]])
-        removed = [self._by_number.pop(db) for db, _ in self.items() if db >= self._count]
+        removed = [each for db, each in self.items() if db >= self._count]
+        del self._by_number[self._count :]
         self._items, self._values = [], []
         return removed
 

@@ -999,7 +999,7 @@ class Keyspace:
             self._changed_key = key
             self._changed_crc = _crc32(key, self._counter_seed)
         self._count_crc(self._changed_crc)
-        if self._watched_keys and key in self._watched_keys:
+        if len(self._watched_keys) > 0 and key in self._watched_keys:
             del self._watched_keys[key]
         if self.touched is not None:
             self.touched.add(key)

@@ -74,8 +74,8 @@ class Client:
     def keep_replies(self) -> None:
         """Make the replies so far final, so that no read of the current pipeline runs again."""
         pipeline = self.pipeline
-        if pipeline is not None and pipeline.answered:
-            pipeline.answered = []
+        if pipeline is not None:
+            pipeline.answered = None
 
     def holds_message(self, publish: Callable[[], None]) -> bool:
         """Return whether a script's message must follow held ones; if so, `publish` runs later."""

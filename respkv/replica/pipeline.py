@@ -32,11 +32,21 @@ class Pipeline:
     def __init__(self, is_short: bool, size: int) -> None:
         self.is_short = is_short
         self.size = size  # bytes of its requests
+        self.is_plain = False  # it is known to have only ordinary reads and writes
+        self.last_run: list[Argv] | None = None
         self.has_reads = False
         self.has_scripts = False  # or other commands that the leader runs speculatively
         self.scripts_may_publish = False
         self.has_node_commands = False  # other than MULTI and EXEC
         self.reads_before_write = False
+        self.publishes_before_write = False
         self.batch_serial = 0  # if it is short: the batch that has admitted it
         # If it is short: its reads so far, while their replies can be taken back.
-        self.answered: list[AnsweredRead] = []
+        self.answered: list[AnsweredRead] | None = None
+
+    def note_answered(self, read: AnsweredRead) -> None:
+        """Add a read to `answered`."""
+        if self.answered is None:
+            self.answered = [read]
+        else:
+            self.answered.append(read)

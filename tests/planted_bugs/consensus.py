@@ -46,12 +46,12 @@ BUGS = [
     PlantedBug(
         "everysec: Raft's own entries are not synced",
         "replica/log_writer.py",
-        [("return ready.needs_sync or any(", "return any(")],
+        [("return ready.needs_sync", "return False")],
     ),
     PlantedBug(
         "everysec: a split is not synced",
         "replica/log_writer.py",
-        [("at.payload.startswith(_SPLIT_NAME, 4)", "False")],
+        [("payload.startswith(_SPLIT_NAME, 4)", "False")],
         test="tests/cluster/failover/test_unsynced_writes.py::test_a_split_survives_a_power_loss",
     ),
     PlantedBug(

@@ -146,7 +146,7 @@ BUGS = [
         "replica/core/reads.py",
         [
             ("return not (self._is_next_in_log() or self.refusals.flags & WRITE)", "return False"),
-            ("pipeline.answered.append(record)", "pass"),
+            ("pipeline.note_answered(record)", "pass"),
         ],
         share="shortages",  # its first seeds have leases
     ),
@@ -175,7 +175,7 @@ BUGS = [
     PlantedBug(
         "pipeline: only the read of an expired key joins the batch",
         "replica/core/reads.py",
-        [("pipeline.answered.append(record)", "pass")],
+        [("pipeline.note_answered(record)", "pass")],
         test=_PIPELINES + "test_reads_see_one_state_although_a_key_expires_among_them",
     ),
     PlantedBug(

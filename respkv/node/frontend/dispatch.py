@@ -451,6 +451,8 @@ class Dispatcher(Session):
         if name == b"QUIT":
             node.router.answer(self, OK)
             self.quit()
+        elif name in PUBLISHES and held_messages.precedes_write(node, self):
+            self._run_in_order(command, argv)
         elif runs_alone(command) and not node.router.is_idle(self):
             if name in RUN_IN_ORDER:
                 self._run_in_order(command, argv)

@@ -24,8 +24,19 @@ PUBLISHES: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 Publish = Callable[[Session, Argv], Reply]
 
 
+def precedes_write(node: Node, session: Session) -> bool:
+    """Return whether a message waits for a write behind it, which its subscribers must see too."""
+    pipeline = session.pipeline
+    return (
+        pipeline is not None
+        and pipeline.is_short
+        and pipeline.publishes_before_write
+        and not isinstance(node.router, ClusterRouter)
+    )
+
+
 def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publish) -> None:
-    """Submit PUBLISH or SPUBLISH of a client that is not idle; `run` publishes the message."""
+    """Submit PUBLISH or SPUBLISH of a message that must wait; `run` publishes it."""
     router = node.router
     if isinstance(router, ClusterRouter):
         if command.name == b"PUBLISH":
@@ -38,6 +49,8 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publis
         router.submit_write(session, command, [argv], encode_command(argv))
     else:
         session.has_held_message = node.cluster is not None
+        if precedes_write(node, session):
+            router.answer_with_batch(session)
         if session.batch_serial > router.proposals.done_serial:  # its writes may outlive this node
             node.mode.expect_message(session)
         router.answer_in_order(session, run, argv)

@@ -27,6 +27,7 @@ from respkv.node.acl.conditional import is_checked_by_replica
 from respkv.node.clients.session import Session
 from respkv.node.cluster_service import Mode
 from respkv.node.frontend import once
+from respkv.node.frontend.held_messages import PUBLISHES
 from respkv.replica.pipeline import BYTES_MAX, COMMANDS_MAX, Pipeline
 from respkv.wire.run import Argv, Run
 
@@ -38,7 +39,9 @@ _ONCE: Final = once.ONCE
 def describe(runs: list[Run]) -> Pipeline:
     """Return the pipeline of these requests. Of a long one, only the first runs are examined."""
     pipeline = Pipeline(False, 0)
+    pipeline.is_plain, pipeline.last_run = len(runs) <= COMMANDS_MAX, runs[-1][0]
     commands = size = 0
+    has_message = False
     is_queued = writes = False  # within MULTI, and whether that transaction writes
     for argvs, raw in runs if len(runs) <= COMMANDS_MAX else runs[:COMMANDS_MAX]:
         commands += len(argvs)
@@ -47,9 +50,11 @@ def describe(runs: list[Run]) -> Pipeline:
         if command is not None and not (command.flags & _NOT_PLAIN or command.subcommands):
             if command.flags & WRITE:
                 pipeline.reads_before_write, writes = pipeline.has_reads, True
+                pipeline.publishes_before_write = has_message
             elif not is_queued:
                 pipeline.has_reads = True
             continue
+        pipeline.is_plain = False
         command = _command_of(argvs[0])
         if command is None:
             continue
@@ -61,10 +66,12 @@ def describe(runs: list[Run]) -> Pipeline:
                 is_queued = False
             else:
                 pipeline.has_node_commands = True
+                has_message |= not is_queued and command.name in PUBLISHES
             continue
         pipeline.has_scripts |= _is_speculative(command, argvs)
         if _writes(command, argvs):
             pipeline.reads_before_write = pipeline.has_reads
+            pipeline.publishes_before_write = has_message
             pipeline.scripts_may_publish |= _may_publish(command, argvs)
             writes = True
         elif not is_queued:

@@ -277,7 +277,7 @@ class MemoryLimit:
         """Measure, and evict some values if necessary; return whether more must be evicted."""
         storage, resident = self._runtime.storage, self._resident
         budget, cache = storage.budget, storage.budget.used_bytes
-        used, earlier_size = unevictable_bytes(replicas), resident.size_bytes
+        used, earlier_size = unevictable_bytes(replicas, self._host.scale), resident.size_bytes
         growth, self._unevictable_bytes = used - self._unevictable_bytes, used
         resident.measure(cache, used, _largest_value_bytes(replicas), self._runtime.monotonic_ms())
         if not earlier_size:  # the first measurement under this limit, or the simulator
@@ -337,13 +337,18 @@ def _largest_value_bytes(replicas: list[Replica]) -> int:
     return max([each.cache.largest_pinned_bytes() for each in databases], default=0)
 
 
-def unevictable_bytes(replicas: list[Replica]) -> int:
-    """Return the memory of the index, the pinned values, search indexes and recent changes."""
+def unevictable_bytes(replicas: list[Replica], scale: int = 1) -> int:
+    """Return the memory of the index, the pinned values, search indexes and recent changes.
+
+    The last have a fixed bound, so they are divided by `HostMemory.scale` as the limit is.
+    """
     used = 0
     for replica in replicas:
         keyspace = replica.keyspace
         used += sum(
             [each.index_bytes() + each.pinned_bytes() for each in keyspace.databases.values()]
         )
-        used += keyspace.local.index_memory.used_bytes + keyspace.recent_changes.memory_bytes()
+        used += (
+            keyspace.local.index_memory.used_bytes + keyspace.recent_changes.memory_bytes() // scale
+        )
     return used

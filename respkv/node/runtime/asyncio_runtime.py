@@ -46,6 +46,8 @@ class AsyncioRuntime(NodeRuntime):
         self._clock_ns = system.clock_ns()
         self._monotonic_ms = 0
         self._read_at = self._valid_until = 0.0  # of `_monotonic_ms`, by the wall clock
+        self._wall_ms = 0
+        self._wall_read_at = self._wall_valid_until = 0.0
         self._syncer = syncer
         self._rearm_watchdog = rearm_watchdog
         self._steps: deque[Steps[None]] = deque()
@@ -60,8 +62,13 @@ class AsyncioRuntime(NodeRuntime):
             self.failed.set_exception(error)
 
     def now_ms(self) -> int:
-        """Return the wall-clock time in Unix milliseconds."""
-        return time.time_ns() // 1_000_000
+        """Return the wall-clock time in Unix milliseconds, converting it once a millisecond."""
+        now = wall_seconds()
+        if not self._wall_read_at < now < self._wall_valid_until:
+            nanoseconds = time.time_ns()
+            self._wall_ms, self._wall_read_at = nanoseconds // 1_000_000, now
+            self._wall_valid_until = now + 0.001 - nanoseconds % 1_000_000 * 1e-9
+        return self._wall_ms
 
     def now_us(self) -> int:
         """Like `now_ms`, in microseconds."""

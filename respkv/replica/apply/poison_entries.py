@@ -63,6 +63,7 @@ class PoisonEntries:
         self._stuck_on = 0  # also while a wrong state halts the replica earlier
         self._poison_index = 0  # copies of marks, likewise
         self._answered_index = 0
+        self._applied_index = 0
         self._first_read = 0  # the number of this replica's first request for a bound
         self._ticks = 0
         self._request_ticks = 0
@@ -75,6 +76,7 @@ class PoisonEntries:
         """Load the previous process's apply marks, and halt if they identify a poison entry."""
         cells = self.marks = marks.cells
         self.committed_index, self._poison_index = cells[COMMITTED], cells[POISON_INDEX]
+        self._applied_index = cells[APPLIED]
         self._answered_index, self.needs_bound = cells[PASSED], cells[PASSED] == UNBOUNDED
         self._write_marks, self._recovered_index = marks.write, self._raft.last_index
         if cells[CRASHES] >= CRASHES_MAX and self._poison_index > applied_index:
@@ -112,8 +114,8 @@ class PoisonEntries:
 
     def mark_answered(self, index: int) -> None:
         """Never consent to skipping the entries up to here; call it before anything shows them."""
-        if index > self.marks[APPLIED]:
-            self.marks[APPLIED] = index
+        if index > self._applied_index:
+            self.marks[APPLIED] = self._applied_index = index
 
     def watchdog_factor(self, index: int) -> int:
         """Return how many times the usual limit of CPU time a command of this entry may take."""

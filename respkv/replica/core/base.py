@@ -242,7 +242,7 @@ class ReplicaBase(LogClient):
 
     def _batch_for_read(self, pipeline: Pipeline | None, argvs: list[Argv]) -> Batch:
         """Return the batch that a read joins. The leader runs all of a follower's speculative one."""
-        is_speculative = is_script(argvs)
+        is_speculative = not (pipeline is not None and pipeline.is_plain) and is_script(argvs)
         if pipeline is not None and pipeline.is_short:
             self._admit_pipeline(pipeline)
             if self.leading_term == 0 and (

@@ -141,7 +141,10 @@ class ProposalQueue:
 
     def pending_cost(self) -> int:
         """Return the estimated cost of all batches, the current one included."""
-        return sum([batch.cost for batch in self.sealed]) + self.current.cost
+        cost = self.current.cost
+        for batch in self.sealed:
+            cost += batch.cost
+        return cost
 
     def begin_leading(self) -> None:
         """Start a term as the leader: all batches in flight are of earlier terms."""

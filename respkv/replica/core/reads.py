@@ -129,10 +129,15 @@ class ReadPath(ReplicaBase):
         if answered:
             stats.record(handler, argvs, answered, began, client, ends, replies)
             pipeline = client.pipeline
-            if pipeline is not None and pipeline.is_short and not self._is_next_in_log():
+            if (
+                pipeline is not None
+                and pipeline.is_short
+                and (argvs is not pipeline.last_run or answered < len(argvs))
+                and not self._is_next_in_log()
+            ):
                 reads = argvs if answered == len(argvs) else argvs[:answered]
                 record = AnsweredRead(handler, reads, db, len(client.replies))
-                pipeline.answered.append(record)
+                pipeline.note_answered(record)
                 self.reply_all(client, replies)
                 record.end = len(client.replies)
             else:
@@ -215,6 +220,11 @@ class ReadPath(ReplicaBase):
         if self.proposals.current.items:
             client.batch_serial = self.proposals.current.serial
 
+    def answer_with_batch(self, client: Client) -> None:
+        """Make the client's next reply an item of the current batch, which its next write joins."""
+        if not (client.barriers or self.redirects or self.refusals.flags):
+            client.batch_serial = self.proposals.current.serial
+
     def request_replication_progress(self) -> None:
         """Ask the leader which entries all replicas hold, for clients in WAIT on a follower."""
         if self.leading_term == 0:
@@ -250,7 +260,7 @@ class ReadPath(ReplicaBase):
             and not self.is_ahead
         ):
             self._read_now(client, handler, argvs, client.db, awaited)
-        elif pipeline is not None and pipeline.answered:  # the lease has ended midway
+        elif pipeline is not None and pipeline.answered is not None:  # the lease has ended midway
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         else:
             self._await_round(client, handler, argvs, kind)
@@ -302,7 +312,7 @@ class ReadPath(ReplicaBase):
 
         The rest of the pipeline needs the batch, and other clients' writes may be ahead of that.
         """
-        reads, pipeline.answered = pipeline.answered, []
+        reads, pipeline.answered = pipeline.answered or [], None
         first = len(reads)
         while first and _may_repeat(reads[first - 1]):
             first -= 1
@@ -351,7 +361,7 @@ class ReadPath(ReplicaBase):
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
     ) -> None:
         pipeline = client.pipeline
-        if pipeline is not None and pipeline.answered:
+        if pipeline is not None and pipeline.answered is not None:
             self._repeat_in_batch(client, pipeline)
         if awaited:
             client.barriers += 1

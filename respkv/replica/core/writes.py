@@ -193,7 +193,7 @@ class WritePath(ReadPath):
         self.join_batch(client, transaction, [argv], COMPOSED)
 
     def _make_room(self, client: Client, pipeline: Pipeline) -> bool:
-        if pipeline.answered:
+        if pipeline.answered is not None:
             self._repeat_in_batch(client, pipeline)
         batch = self.proposals.current
         if pipeline.batch_serial == batch.serial:

@@ -176,3 +176,19 @@ async def sharded_channels(app: Application) -> None:
     sent = await app.each(publish, MESSAGES)
     for subscriber in subscribers:
         assert sorted([await subscriber.message() for _ in sent]) == sorted(sent)
+
+
+@idiom("Bee-Queue's job events", in_cluster=False)
+async def message_ahead_of_its_write(app: Application) -> None:
+    """A subscriber that reacts to a message finds the write that was pipelined behind it."""
+    channel = app.key("changes")
+
+    async def change(client: Connection) -> None:
+        key = app.key("record", unique())
+        await client.pipeline(["PUBLISH", channel, key], ["SET", key, "new"])
+
+    async def react(subscriber: Connection) -> None:
+        assert await subscriber.call("GET", await subscriber.message()) == "new"
+
+    subscribers = await app.subscribe(channel)
+    await together(app.each(change, 2), on_each(subscribers, react, 2 * CLIENTS))
