@@ -63,6 +63,7 @@ class RisingClock:
 
     def __init__(self) -> None:
         self.source: Callable[[], int] | None = None  # the live time, or 0 if that is unknown
+        self.source_ms: Callable[[], int] | None = None  # likewise in milliseconds, at less cost
         self._last_us = 0
 
     def read_us(self, command_ms: int, is_in_entry: bool) -> int:

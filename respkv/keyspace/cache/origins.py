@@ -23,10 +23,11 @@ class Origins:
         # Only for the keys that are not at their origins:
         self._by_position: dict[int, int] = {}
         self._positions: dict[int, int] = {}
+        self._has_moves = False  # saves the lookups while those are empty
 
     def at(self, position: int) -> int:
         """Return the origin of the key at a position."""
-        return self._by_position.get(position, position)
+        return self._by_position.get(position, position) if self._has_moves else position
 
     def position_of(self, origin: int, size: int) -> int:
         """Return the position of the key with this origin; -1 if it has been removed."""
@@ -48,7 +49,7 @@ class Origins:
 
     def take(self, position: int) -> int:
         """Return the origin of a key that leaves its position."""
-        origin = self._by_position.get(position, position)
+        origin = self.at(position)
         if origin != position:
             del self._by_position[position]
             del self._positions[origin]
@@ -59,3 +60,4 @@ class Origins:
         if origin != position:
             self._by_position[position] = origin
             self._positions[origin] = position
+            self._has_moves = True

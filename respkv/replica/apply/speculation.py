@@ -185,8 +185,8 @@ class Speculation:
     def _advance_time(self) -> None:
         """Let the time pass that the earlier commands have taken, here and on all replicas."""
         keyspace = self._keyspace
-        source = keyspace.local.clock.source
-        now_ms = 0 if source is None else source() // 1000
+        source = keyspace.local.clock.source_ms
+        now_ms = 0 if source is None else source()
         if now_ms > keyspace.now_ms and keyspace.context.semantics >= LOG_TIME_SEMANTICS:
             self.effects.log_time(keyspace.now_ms, now_ms)
             keyspace.now_ms = keyspace.context.leader_ms = now_ms

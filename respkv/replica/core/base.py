@@ -67,6 +67,7 @@ class ReplicaBase(LogClient):
         self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
         keyspace.local.clock.source = self.log_clock.now_us
+        keyspace.local.clock.source_ms = self.log_clock.live_ms
         keyspace.local.read_seed = raft.node_id
         self.runtime = runtime
         self.log_writer = log_writer

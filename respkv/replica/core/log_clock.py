@@ -82,8 +82,12 @@ class LogClock:
         self._latest_ms = max(self._latest_ms, now_ms)
         return self._latest_ms
 
+    def live_ms(self) -> int:
+        """Like `now_ms`, but 0 before the clock `is_set`."""
+        return self.now_ms() if self.is_set else 0
+
     def now_us(self) -> int:
-        """Like `now_ms`, in microseconds; 0 before the clock `is_set`."""
+        """Like `live_ms`, in microseconds."""
         if not self.is_set:
             return 0
         return self.cluster_time.to_us(self.now_ms() + self._offset_ms) - 1000 * self._offset_ms
