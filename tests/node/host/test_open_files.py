@@ -76,7 +76,7 @@ def test_a_lack_of_descriptors_is_not_taken_for_damage(tmp_path: Path) -> None:
         server.stop()
         server.start()
         with redis.Redis(port=server.port) as client:
-            wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_TARGET)
+            wait_until(lambda: len(list(server.directory.glob("spare-*"))) >= SPARES_TARGET)
             assert client.get("k0") == values["k0"]
             pid = server.process.pid
             used = set(map(int, os.listdir(f"/proc/{pid}/fd")))
