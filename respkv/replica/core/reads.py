@@ -275,8 +275,10 @@ class ReadPath(ReplicaBase):
 
     def _belongs_in_batch(self, client: Client, pipeline: Pipeline) -> bool:
         """Return whether the current batch has, or will have, other commands of this pipeline."""
-        if pipeline.reads_before_write and self._may_join_write():
-            return True
+        if pipeline.reads_before_write:
+            if self._may_join_write():
+                return True
+            pipeline.refusal = self.refusals.all_writes
         serial = self.proposals.current.serial
         return pipeline.batch_serial == serial == client.batch_serial and not client.barriers
 

@@ -12,6 +12,7 @@ from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
     BLOCKING,
     EXPANDS,
+    FREES,
     SPECULATIVE,
     WRITE,
     Command,
@@ -81,6 +82,10 @@ class WritePath(ReadPath):
             return
         pipeline = _short_pipeline(client)
         if pipeline is not None:
+            if pipeline.refusal and command.flags & (WRITE | FREES) == WRITE:
+                for argv in argvs:
+                    self.answer(client, refusal_of(argv, pipeline.refusal))
+                return
             if not self._make_room(client, pipeline):
                 submit = partial(self.submit_write, client, command, argvs, raw)
                 self._refuse(client, argvs, 0, pipeline.size, submit)
@@ -153,6 +158,9 @@ class WritePath(ReadPath):
             return
         size = sum(len(raw) for raw in raws)
         pipeline = _short_pipeline(client)
+        if pipeline is not None and pipeline.refusal:
+            self.answer(client, refusal_of(argv, pipeline.refusal))
+            return
         if pipeline is not None and size > pipeline.size + ENTRY_BYTES_MAX:
             pipeline = None  # most of the transaction was queued earlier
         if self.refusals.flags & WRITE or (
