@@ -168,7 +168,7 @@ class Caller:
             raise CommandError(READ_ONLY)
         if command.name == b"TIME":
             keyspace.node.command_stats.call(command.display_name)
-            if self._time is None:  # as in Redis 7.2, time stands still within a script
+            if self._time is None:  # as in Redis 7.2, the time is constant within a script
                 self._time = keyspace.time_reply()
             return self._time
         local = _LOCAL.get(command.name)

@@ -37,7 +37,7 @@ class ReadReports:
         reports: dict[int, tuple[list[bytes], list[bytes]]] = {}
         for replica in self._node.replicas():
             local, raft = replica.keyspace.local, replica.raft
-            local.tick_ms = replica.log_clock.now_us() // 1000
+            local.tick_ms = replica.log_clock.live_ms()
             if not local.reads:
                 continue
             reads, local.reads = local.reads, {}
