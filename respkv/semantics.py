@@ -72,3 +72,5 @@ EXACT_WATCH_SEMANTICS: Final = 8  # the state has the recent changes, which EXEC
 # Log time passes between the scripts of an entry, and a follower may forward TIME with them.
 LOG_TIME_SEMANTICS: Final = 8
 READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were read, for eviction
+# A forwarded batch carries its pub/sub messages, and a follower can wait for the leader's messages.
+MESSAGE_ORDER_SEMANTICS: Final = 8

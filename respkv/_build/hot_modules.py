@@ -76,9 +76,9 @@ MODULES = {
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
-        *("proposing", "wave_timing", "writes"),
+        *("message_forwarding", "proposing", "wave_timing", "writes"),
     ),
-    "replica/protocol/": ("codec", "forward"),
+    "replica/protocol/": ("codec", "forward", "forwarded_messages"),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke"),
         *("lua_state", "lua_values", "native_json", "preemption", "redis_call"),

@@ -47,6 +47,7 @@ BY_REQUEST: Final = 2  # requested by the caller, without a pre-vote
 CAUGHT_UP_ENTRIES: Final = 64  # a learner at most this many entries behind counts as caught up
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
+DRAIN_TICKS_MAX: Final = 3  # how long a leadership transfer waits for the entries in flight
 PADDING_ENTRIES_MAX: Final = 1024  # per call of `pad`
 UNLIMITED: Final = 1 << 60
 
@@ -95,11 +96,14 @@ class Raft:
         # The leader has said that this index is on its disk: a follower that has it too commits it.
         self._vouched = 0
         # Followers learn of no commit beyond this index until the caller lifts the limit.
-        self.notice_limit = UNLIMITED
+        self.notice_limit: int = UNLIMITED
+        self._withheld: list[int] = []  # see `withhold_notices`
+        self.drains_before_transfer = False  # the caller must act on its entries before a successor
+        self.transferred_term = 0  # the last term in which this member asked another to take over
         self.awaiting_followers: set[int] = set()  # those that get a notice of every commit
         self._transfer_to = 0  # the target of a pending leadership transfer
         self._transfer_ticks = 0
-        # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
+        # TIMEOUT_NOW is sent or due. Nothing is appended until the election is decided, because the
         # target can only win if its log is not shorter than the other voters'.
         self.is_transferring = False
         # Campaign once the log ends at this index; 0: no TIMEOUT_NOW is pending
@@ -318,10 +322,16 @@ class Raft:
             and progress.match >= self.commit_index  # the target is acknowledging recent appends
             and progress.next > self.log.last_index
         ):
-            # There is no need to wait for the last acknowledgements. TIMEOUT_NOW carries the last
+            self.is_transferring = True
+            if self._transfer_ticks < DRAIN_TICKS_MAX and (
+                self._withheld
+                or (self.drains_before_transfer and self.commit_index < self.log.last_index)
+            ):
+                return
+            # Otherwise it need not wait for the last acknowledgements. TIMEOUT_NOW carries the last
             # index, and a single sync on the target covers both the last entries and its vote.
             self._send(TIMEOUT_NOW, self._transfer_to, index=self.log.last_index)
-            self.is_transferring = True
+            self.transferred_term = self.term
             self._transfer_to = 0
             self._transfer_ticks = 0
             self.read_rounds.revoke_lease()
@@ -814,7 +824,7 @@ class Raft:
         self.role = FOLLOWER
         self.leader_id = leader_id
         self._vouched = self.witness_request = 0
-        self.notice_limit = UNLIMITED
+        self.release_notices(UNLIMITED)
         self._followers.clear()
         self.read_rounds.end_term()
         self._follower_reads.clear()
@@ -1146,6 +1156,18 @@ class Raft:
             self.commit_index = index
 
     # --- commit notices (DESIGN.md) -----------------------------------------------------------
+
+    def withhold_notices(self, index: int) -> None:
+        """Let no follower learn that the newest entry is committed, until `release_notices`."""
+        self._withheld.append(index)
+        self.notice_limit = self._withheld[0] - 1
+
+    def release_notices(self, index: int) -> None:
+        """End `withhold_notices` for the entries up to an index."""
+        withheld = self._withheld
+        while withheld and withheld[0] <= index:
+            withheld.pop(0)
+        self.notice_limit = withheld[0] - 1 if withheld else UNLIMITED
 
     def _notify_first_commit(self, progress: Progress) -> None:
         """The previous leader's clients wait for this entry, which decides their last commands."""

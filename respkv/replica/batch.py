@@ -11,6 +11,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.principal import NODE, Principal
 from respkv.replica.protocol.forward import Forward, Origin
+from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
 from respkv.wire.reply import OK, Reply
 
 # Item kinds. Only logged items are in the payload, so only they may change the keyspace.
@@ -67,6 +68,8 @@ class Batch:
         self.may_have_crashed_leader = False  # the leader began its scripts, and did not finish
         self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
+        self.sent_messages: SentMessages | None = None  # on a follower, while it is SENT
+        self.messages: list[ForwardedMessage] | None = None  # on the leader, until published
         self.versions: list[int] = []  # on the leader: the RESP version of each item's client
         self.continues: list[bool] = []  # likewise: whether it is the previous item's client
         self.is_announced = False  # on the leader: BEGUN was sent for it, and ENDED not yet
@@ -91,6 +94,8 @@ class Batch:
         self.state = QUEUED
         self.term = self.index = self.number = 0
         self.results = None
+        self.sent_messages = None
+        self.messages = None
 
     def needs_entry(self) -> bool:
         """Return whether the batch needs a log entry: it is not refused, and not all LOCAL."""
@@ -137,6 +142,8 @@ class Batch:
     def refuse(self, error_line: bytes) -> None:
         """Refuse the batch: its commands get this error line when it reaches the queue's head."""
         self.state, self.refusal = REFUSED, error_line
+        self.sent_messages = None
+        self.messages = None
         self.term = self.index = self.number = 0
 
     def abandon(self) -> None:

@@ -60,6 +60,10 @@ class Client:
         self.submitted_call: SubmittedCall | None = None  # its last blocking command
         self.has_closed: bool = False  # the connection is closed or half-closed: no call may block
         self.principal: Principal = NODE  # the principal of all its unanswered commands
+        # Replicated mode: its last message that the leader has yet to order; see `release_output`.
+        self.awaited_message: int = 0
+        self.has_held_message: bool = False  # replicated mode: a batch may have one of its messages
+        self.has_forwarded_message: bool = False  # one may have yet to come back from the leader
         self.written_index: int = 0  # the last applied entry with a write of this client
 
     @property

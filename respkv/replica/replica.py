@@ -41,6 +41,7 @@ from respkv.replica.batch import (
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.forwarding import Forwarder
+from respkv.replica.core.message_forwarding import discard_messages, drop_aborted, publish_messages
 from respkv.replica.core.proposing import ProposalPath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.prefetch import look_ahead, probe_entry
@@ -259,6 +260,11 @@ class Replica(ProposalPath):
             or self.proposals.current.items
             or self._backpressured
         )
+
+    def owes_messages(self, before_term: int) -> bool:
+        """Return whether this replica has yet to publish for a follower's batch of earlier terms."""
+        sealed = self.proposals.sealed
+        return any([each.messages is not None and 0 < each.term < before_term for each in sealed])
 
     def _drain_raft(self) -> None:
         """Process Raft's `Ready`: persist entries, send messages, and confirm ReadIndex rounds."""
@@ -633,6 +639,10 @@ class Replica(ProposalPath):
             return False
         batch = self._pop_own_batch(entry)
         self._executor.items_begun = 0
+        if batch is not None:
+            self.runtime.sent_messages = batch.sent_messages
+            if replay is not None and replay.transactions is not None:
+                drop_aborted(batch, replay.transactions)
         try:
             self._finish_entry(entry, batch, replay is not None)
         except RecordDamaged:
@@ -640,8 +650,11 @@ class Replica(ProposalPath):
                 self.poison.mark_answered(entry.index)
                 del batch.items[: max(self._executor.items_begun - 1, 0)]  # those are answered
                 batch.abandon()
+                discard_messages(self, batch)
                 self.proposals.mark_done(batch)
             raise
+        finally:
+            self.runtime.sent_messages = None
         return True
 
     def _begin_entry(self, entry: Entry, runs: list[Run] | None) -> EntryReplay | None:
@@ -658,7 +671,10 @@ class Replica(ProposalPath):
             if not batch.is_speculative:
                 return None
             self.notify_changes(None)  # stale reads are tracked before the entry's changes count
-        return EntryReplay(self.keyspace, entry, self.script_marks, runs, self._time_slice)
+        replay = EntryReplay(self.keyspace, entry, self.script_marks, runs, self._time_slice)
+        if batch is not None and batch.messages is not None:
+            replay.transactions = []
+        return replay
 
     def _finish_entry(self, entry: Entry, batch: Batch | None, is_replayed: bool) -> None:
         speculation = self.state.end_speculation()
@@ -689,6 +705,11 @@ class Replica(ProposalPath):
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
+        if batch is not None and batch.messages is not None:
+            publish_messages(self, batch)
+        if self.raft.notice_limit < entry.index:
+            self.raft.release_notices(entry.index)
+            self.log_writer.touch(self)
         if batch is not None and not (batch.results is not None and batch.results.has_rest):
             self.proposals.mark_done(batch)
             self.keyspace.node.command_stats.record_wait(
@@ -828,6 +849,7 @@ class Replica(ProposalPath):
         for batch in list(self.proposals.sealed):
             if batch.is_in_flight:
                 batch.abandon()
+                discard_messages(self, batch)
             else:
                 self._refuse_batch(batch)
                 batch.items = []
@@ -904,6 +926,7 @@ class Replica(ProposalPath):
             batch = self.proposals.pop()
             self._blocked.save_unblock_commands(batch)
             batch.abandon()
+            discard_messages(self, batch)
             if batch.state == SENT and self._forwarder is not None:
                 self._forwarder.window.give_up(batch.number)
             self.proposals.mark_done(batch)

@@ -13,6 +13,7 @@ from respkv.keyspace.local import Change
 from respkv.replica.client import Client
 from respkv.replica.node_storage import NodeStorage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
+from respkv.replica.protocol.forwarded_messages import SentMessages
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
 from respkv.storage.prefetch import Probe
@@ -47,6 +48,7 @@ class Runtime(Clock):
     has_readers: bool = False  # this turn has clients that need not wait for its sync
     has_quick_syncs: bool = False  # most of the recent ones took under a millisecond
     has_remote_peers: bool = False  # they can commit while this machine's disk stalls
+    sent_messages: SentMessages | None = None  # of the forwarded batch that is being applied
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
 
     def monotonic_us(self) -> int:

@@ -88,11 +88,9 @@ class Session(Client):
         self.acl_state = UNKNOWN
         # Its ACL change is pending, and is answered even if that deletes its user
         self.changes_users = False
-        # Replicated mode: its last message that the leader has yet to order; see `release_output`.
-        self.awaited_message = 0
-        # Likewise, the report with its last change of subscriptions, until all peers have it.
+        # Replicated mode: the report with its last change of subscriptions, until all peers have it.
         self.awaited_report = 0
-        self.has_held_message = False  # replicated mode: this node may have yet to publish one
+        self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
 
     @property
     def endpoint(self) -> ClientEndpoint:

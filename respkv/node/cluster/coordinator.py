@@ -280,6 +280,9 @@ class ClusterCoordinator:
         if self._broadcaster is not None:
             self._broadcaster.gossip.withhold_output(client)
 
+    def await_messages(self, call: Callable[[], None]) -> bool:
+        return self._broadcaster is not None and self._relay.await_messages(call)
+
     def tracking_changed(self) -> None:
         if self._broadcaster is not None:
             self._relay.update_status()

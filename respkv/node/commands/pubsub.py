@@ -28,6 +28,12 @@ _ALWAYS: Final = CONNECTION | PUBSUB | LOADING | STALE
 _SHARD_CHANNEL: Final = "not_key"  # a shard channel hashes to a slot, but is not a key
 
 
+def _is_published(session: Connection, argv: Argv) -> bool:
+    """Return whether a message went to the leader with the batch that is being applied."""
+    sent = session.node.runtime.sent_messages
+    return sent is not None and id(argv) in sent.commands
+
+
 def _subscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if session.id not in session.node.clients:
@@ -76,6 +82,8 @@ def punsubscribe(session: Connection, argv: Argv) -> Reply:
 @command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub")
 def publish(session: Connection, argv: Argv) -> Reply:
     """Publish a message; return the number of receivers (in cluster mode, on this node only)."""
+    if _is_published(session, argv):
+        return session.node.pubsub.receivers(argv[1], False)
     return session.node.pubsub.publish(argv[1], argv[2], session)
 
 
@@ -122,6 +130,8 @@ def sunsubscribe(session: Connection, argv: Argv) -> Reply:
 
 
 def _spublish_here(session: Connection, argv: Argv) -> Reply:
+    if _is_published(session, argv):
+        return session.node.pubsub.receivers(argv[1], True)
     return session.node.pubsub.publish_to_shard(argv[1], argv[2], session)
 
 

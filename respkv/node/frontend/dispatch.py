@@ -33,7 +33,6 @@ from respkv.node.clients.no_touch import without_touch
 from respkv.node.clients.script_calls import READS_KEYSPACES
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
 from respkv.node.frontend import held_messages, once
-from respkv.node.frontend.held_messages import PUBLISHES
 from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.lookahead import (
     NEVER_FAST,
@@ -44,11 +43,12 @@ from respkv.node.frontend.lookahead import (
     written_slots,
 )
 from respkv.node.frontend.multi import Multi, runs_alone
+from respkv.node.frontend.subscription_order import CHANGES_SUBSCRIPTIONS, awaits_messages
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.loop import Timer
-from respkv.replica.apply.transaction import execute
+from respkv.replica.apply.transaction import PUBLISHES, execute
 from respkv.replica.batch import database_number, time_in_pipeline
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.pipeline import Pipeline
@@ -396,6 +396,8 @@ class Dispatcher(Session):
         if name == b"EXEC":
             if self.multi.runs_alone and not node.router.is_idle(self):
                 self._wait_until_answered(command, sent)
+            elif self.multi.runs_alone and awaits_messages(node, self, argv):
+                self._defer(command, sent)
             else:
                 self.multi.execute(self, sent)
         elif self.awaited_message and name.endswith(b"SUBSCRIBE"):
@@ -448,10 +450,16 @@ class Dispatcher(Session):
     def _run_on_connection(self, command: Command, argv: Argv) -> None:
         """Run a connection command. It takes effect at once; only its reply waits its turn."""
         node, name = self.node, command.name
-        if name == b"QUIT":
+        if (
+            name in CHANGES_SUBSCRIPTIONS
+            and node.router.is_idle(self)
+            and awaits_messages(node, self, argv)
+        ):
+            self._defer(command, argv)
+        elif name == b"QUIT":
             node.router.answer(self, OK)
             self.quit()
-        elif name in PUBLISHES and held_messages.precedes_write(node, self):
+        elif name in PUBLISHES and held_messages.precedes_write(self):
             self._run_in_order(command, argv)
         elif runs_alone(command) and not node.router.is_idle(self):
             if name in RUN_IN_ORDER:

@@ -6,9 +6,8 @@ earlier writes, and a client's messages keep their order. `node/DESIGN.md` has t
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
 
-from respkv.commands.table import HOST_DEPENDENT, Command, lookup
+from respkv.commands.table import HOST_DEPENDENT, Command
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
@@ -20,36 +19,34 @@ from respkv.semantics import SESSION_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 
-PUBLISHES: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 Publish = Callable[[Session, Argv], Reply]
 
 
-def precedes_write(node: Node, session: Session) -> bool:
+def precedes_write(session: Session) -> bool:
     """Return whether a message waits for a write behind it, which its subscribers must see too."""
     pipeline = session.pipeline
-    return (
-        pipeline is not None
-        and pipeline.is_short
-        and pipeline.publishes_before_write
-        and not isinstance(node.router, ClusterRouter)
-    )
+    return pipeline is not None and pipeline.is_short and pipeline.publishes_before_write
 
 
 def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publish) -> None:
     """Submit PUBLISH or SPUBLISH of a message that must wait; `run` publishes it."""
     router = node.router
     if isinstance(router, ClusterRouter):
-        if command.name == b"PUBLISH":
+        if command.name == b"SPUBLISH":
+            if router.replica_for(session, argv) is None:
+                return
+            run = partial(_publish_if_leading, router, run)
+        if precedes_write(session):
+            router.answer_after_pipeline(session, run, argv)
+        else:
             router.answer_in_order(session, run, argv)
-        elif router.replica_for(session, argv) is not None:
-            router.answer_in_order(session, partial(_publish_if_leading, router, run), argv)
     elif goes_with_scripts(node, session):
         command = command.with_handler(_publication(node, command))
         command.flags |= HOST_DEPENDENT
         router.submit_write(session, command, [argv], encode_command(argv))
     else:
         session.has_held_message = node.cluster is not None
-        if precedes_write(node, session):
+        if precedes_write(session):
             router.answer_with_batch(session)
         if session.batch_serial > router.proposals.done_serial:  # its writes may outlive this node
             node.mode.expect_message(session)
@@ -77,7 +74,7 @@ def goes_with_scripts(node: Node, session: Session) -> bool:
 def publish_with_scripts(node: Node, transaction: Transaction) -> None:
     """Make the queued messages leave with those of the scripts, where the scripts run."""
     if node.semantics_in_use() >= SESSION_SEMANTICS:
-        for position, command, argv in _queued_messages(transaction):
+        for position, command, argv in transaction.queued_messages():
             transaction.commands[position] = _publication(node, command), argv, False
 
 
@@ -91,7 +88,7 @@ def hold_queued(
     messages: list[Argv] = []
     if not router.is_idle(session):
         router.call_in_order(session, lambda: None)  # the messages of its scripts wait for this
-        for position, _, argv in _queued_messages(transaction):
+        for position, _, argv in transaction.queued_messages():
             transaction.commands[position] = partial(_collect, node.pubsub, messages), argv, True
     return partial(_publish_all, node.pubsub, messages)
 
@@ -111,17 +108,3 @@ def _publish_all(pubsub: PubSub, messages: list[Argv]) -> None:
 
 def _publication(node: Node, command: Command) -> Publication:
     return Publication(command.name == b"SPUBLISH", node.pubsub.receivers)
-
-
-def _queued_messages(transaction: Transaction) -> list[tuple[int, Command, Argv]]:
-    """Return the messages that the connection would publish, without those the ACL refuses."""
-    found: list[tuple[int, Command, Argv]] = []
-    for position, (handler, argv, is_local) in enumerate(transaction.commands):
-        command = lookup(argv[0]) if is_local else None
-        if (
-            command is not None
-            and command.name in PUBLISHES
-            and handler is (command.in_transaction or command.handler)
-        ):
-            found.append((position, command, argv))
-    return found

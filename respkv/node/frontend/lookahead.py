@@ -27,7 +27,7 @@ from respkv.node.acl.conditional import is_checked_by_replica
 from respkv.node.clients.session import Session
 from respkv.node.cluster_service import Mode
 from respkv.node.frontend import once
-from respkv.node.frontend.held_messages import PUBLISHES
+from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.pipeline import BYTES_MAX, COMMANDS_MAX, Pipeline
 from respkv.wire.run import Argv, Run
 

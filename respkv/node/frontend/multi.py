@@ -27,13 +27,12 @@ from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.frontend import held_messages
-from respkv.node.frontend.held_messages import PUBLISHES
 from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
-from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
+from respkv.replica.apply.transaction import PUBLISHES, TICKET_COMMAND, Transaction
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.batch import select_in_transaction
 from respkv.scripts.cache import is_evalsha, is_function

@@ -108,6 +108,9 @@ class Relay(Protocol):
     def await_counts(self, client: Publisher) -> None:
         """Withhold a client's output until the peers count the subscriptions as they are now."""
 
+    def await_messages(self, call: Callable[[], None]) -> bool:
+        """Return whether messages or events may be in flight; if so, `call` runs after them."""
+
     def tracking_changed(self) -> None:
         """Note that a client has turned CLIENT TRACKING on."""
 
@@ -136,6 +139,10 @@ class LocalOnly:
 
     def await_counts(self, client: Publisher) -> None:
         """Do nothing."""
+
+    def await_messages(self, call: Callable[[], None]) -> bool:
+        """Return False."""
+        return False
 
     def tracking_changed(self) -> None:
         """Do nothing."""

@@ -49,8 +49,8 @@ class MessageInbox:
         self._on_gap = on_gap
         self._pubsub = pubsub
         self._replica = replica
-        # A heap of (term, arrival, index, tick of the arrival, message).
-        self._held: list[tuple[int, int, int, int, PubSubMessage]] = []
+        # A heap of (term, arrival, index, tick of the arrival, message or barrier).
+        self._held: list[tuple[int, int, int, int, PubSubMessage | Callable[[], None]]] = []
         self._arrivals = 0
         self._ticks = 0
         self._newest_term = 0
@@ -61,9 +61,17 @@ class MessageInbox:
 
     def add(self, term: int, index: int, message: PubSubMessage) -> None:
         """Deliver a message that the leader of `term` has ordered, now or when it is due."""
-        if not self._held and term <= self._terms.open_term and self._has_notified(index):
+        if self.is_due(term, index):
             self._deliver(term, message)
-            return
+        else:
+            self.hold(term, index, message)
+
+    def is_due(self, term: int, index: int) -> bool:
+        """Return whether a message that arrives now need not wait."""
+        return not self._held and term <= self._terms.open_term and self._has_notified(index)
+
+    def hold(self, term: int, index: int, message: PubSubMessage | Callable[[], None]) -> None:
+        """Deliver a message, or invoke a barrier's call, when it is due."""
         self._newest_term = max(self._newest_term, term)
         self._arrivals += 1
         heappush(self._held, (term, self._arrivals, index, self._ticks, message))
@@ -104,7 +112,10 @@ class MessageInbox:
                     self._replica.call_when_applied(index, self.release)
                 return
             heappop(self._held)
-            self._deliver(term, message)
+            if isinstance(message, PubSubMessage):
+                self._deliver(term, message)
+            else:
+                message()
 
     def _deliver(self, term: int, message: PubSubMessage) -> None:
         origin, last = message.origin, self._delivered.get(message.origin, 0)

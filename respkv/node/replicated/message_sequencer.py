@@ -8,6 +8,7 @@ come back, so whatever it publishes next, through any node, is ordered later.
 import struct
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.cluster.view import ClusterView
@@ -15,15 +16,18 @@ from respkv.consensus.raft import LEADER
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Publisher, PubSub
 from respkv.node.pubsub.peer_streams import START_SHIFT
+from respkv.node.replicated.message_barrier import MessageBarriers
 from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
 from respkv.node.replicated.term_changes import TermChanges
 from respkv.replica.replica import Replica
-from respkv.semantics import SESSION_SEMANTICS
+from respkv.semantics import MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
 
 # Between nodes, a channel has a prefix. Its first byte is one of these kinds.
 REQUEST: Final = b"r"  # to the leader; the last field is the sender's oldest pending message
 ORDERED: Final = b"o"  # from the leader; the last field is its `Raft.commit_bound`
 UNORDERED: Final = b"u"  # from a node that has waited too long for a leader, to all
+BARRIER_REQUEST: Final = b"b"  # to the leader; see `message_barrier.py`
+BARRIER: Final = b"a"  # its answer, whose fields are those of ORDERED
 CHANNEL_MARK: Final = b"c"  # these two are the whole prefix before `SESSION_SEMANTICS`
 SHARD_MARK: Final = b"s"
 _PREFIX: Final = struct.Struct("<c?QQQQ")  # kind, to a shard channel, origin, number, term, ...
@@ -54,7 +58,8 @@ class MessageSequencer:
         self._view = view
         self._raft = replica.raft
         self._send = send
-        self._state = replica.state
+        self._replica = replica
+        self._messages_lost = node.messages_lost
         self._terms = terms
         self.inbox = MessageInbox(node.pubsub, replica, terms, node.gaps.messages_missed)
         self.reported_term = 0  # this node has sent all messages of the terms before it
@@ -62,6 +67,8 @@ class MessageSequencer:
         self._number = starts << START_SHIFT  # above every number of earlier processes
         self._pending: deque[tuple[PubSubMessage, Publisher | None]] = deque()
         self._pending_bytes = 0
+        self._barriers = MessageBarriers(self._request_barrier, node.call_soon, self._number)
+        self._stalled_term = 0  # in which this leader has published for an entry, but not ordered
         self._pending_bytes_max: int = node.config["cluster-peer-queue-bytes"]
         self._leader = (0, 0)  # the node and term that the pending messages were sent to
         self._waited_ticks = 0  # without a leader, or without its answer
@@ -94,10 +101,41 @@ class MessageSequencer:
         self._pending_bytes += _size_of(message)
         if publisher is not None:
             publisher.awaited_message = message.number
+        elif self._raft.role == LEADER and not self._leads():
+            self._stalled_term = self._raft.term
         if is_full or self._waited_ticks >= WAIT_TICKS_MAX:
             self.send_unordered()
         else:
             self._request(message)
+
+    def await_messages(self, call: Callable[[], None]) -> bool:
+        """Return whether messages or events may be in flight; if so, `call` runs after them."""
+        raft = self._raft
+        if self._view.semantics < MESSAGE_ORDER_SEMANTICS or self._waited_ticks >= WAIT_TICKS_MAX:
+            return False
+        if self._leads() and not self._pending and self.inbox.is_due(raft.term, raft.commit_bound):
+            return False
+        self._barriers.add(call)
+        return True
+
+    def _request_barrier(self, number: int) -> None:
+        barrier = PubSubMessage(self._view.own_number, number, False, b"", b"")
+        if self._raft.leader_id in (0, barrier.origin):
+            self._answer_barrier(barrier)
+        else:
+            self._transmit(BARRIER_REQUEST, barrier, 0, self._raft.leader_id)
+
+    def _answer_barrier(self, barrier: PubSubMessage) -> None:
+        if not self._leads() or self._pending:
+            return  # the origin asks again
+        if barrier.origin == self._view.own_number:
+            self._hold_barrier(self._raft.term, self._raft.commit_bound, barrier.number)
+        else:
+            self._transmit(BARRIER, barrier, self._raft.commit_bound, barrier.origin)
+
+    def _hold_barrier(self, term: int, index: int, number: int) -> None:
+        if term >= self._raft.term:
+            self.inbox.hold(term, index, partial(self._barriers.passed, number))
 
     def receive(self, sender: int, prefixed: bytes, text: bytes) -> None:
         """Handle a message from a peer. `sender` is 0 if the message has no number."""
@@ -115,6 +153,10 @@ class MessageSequencer:
             if term == self._raft.term and self._leads() and number <= max(accepted + 1, last):
                 self._accepted[origin] = max(accepted, number)
                 self._order(message)
+        elif kind == BARRIER_REQUEST:
+            self._answer_barrier(message)
+        elif kind == BARRIER:
+            self._hold_barrier(term, last, number)
         elif kind == UNORDERED:
             if self._leads():
                 self._order(message)  # which shows the origin that there is a leader again
@@ -147,11 +189,14 @@ class MessageSequencer:
                 self.send_unordered()
             elif self._waited_ticks % RESEND_TICKS == 0:
                 self._submit_pending()
+        self._barriers.tick()
 
     def _complete_terms(self) -> None:
-        """Raise `reported_term`. A former leader may have yet to publish for its last scripts."""
-        wave, term = self._state.wave, self._raft.term
-        if term > self._completing[0] and not (wave and wave[0].term < term):
+        """Raise `reported_term`. A former leader may have yet to publish for its last entries."""
+        wave, term = self._replica.state.wave, self._raft.term
+        if term > self._completing[0] and not (
+            (wave and wave[0].term < term) or self._replica.owes_messages(term)
+        ):
             self._completing = term, self._number
         if not self._pending or self._pending[0][0].number > self._completing[1]:
             self.reported_term = self._completing[0]
@@ -168,12 +213,25 @@ class MessageSequencer:
         leader = self._raft.leader_id, self._raft.term
         if leader != self._leader:
             self._leader = leader
+            if self._stalled_term not in (0, self._raft.term, self._raft.transferred_term):
+                self._drop_late()
             if self._raft.leader_id:
                 self._waited_ticks = 0
                 self._submit_pending()
 
+    def _drop_late(self) -> None:
+        """Drop what this node has published for its last entries, after it was replaced unawares.
+
+        Other nodes have answered those clients, and may have published their later messages.
+        """
+        self._stalled_term = 0
+        self._pending = deque([each for each in self._pending if each[1] is not None])
+        self._pending_bytes = sum([_size_of(message) for message, _ in self._pending])
+        self._messages_lost()
+
     def _submit_pending(self) -> None:
         if self._leads():
+            self._stalled_term = 0
             while self._pending:
                 self._order(self._pop_pending())
         for message, _ in self._pending:

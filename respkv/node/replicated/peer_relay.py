@@ -3,6 +3,7 @@
 It serves cluster mode too, because `cluster shard` changes the mode while messages are in flight.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from respkv.node.cluster_service import PublishCounters
@@ -58,6 +59,7 @@ class PeerRelay:
         """Send messages directly to all nodes from now on, as cluster mode does."""
         self._is_ordering, self._terms.has_ended = False, True
         self._partitions.replicas[0].raft.awaiting_followers.clear()
+        self._partitions.replicas[0].raft.drains_before_transfer = False
         if self._sequencer is not None:
             self._sequencer.send_unordered()
         self.update_status()
@@ -84,6 +86,10 @@ class PeerRelay:
             # Nodes leave replicated mode one by one, so such a cluster keeps that mode's format.
             mark = CHANNEL_MARK if self._partitions.initial_databases else b""
             self._streams.send(mark + channel, text, 0)
+
+    def await_messages(self, call: Callable[[], None]) -> bool:
+        """Wait for the messages in flight; see `Relay`."""
+        return self._sequencer is not None and self._sequencer.await_messages(call)
 
     def _transmit(self, channel: bytes, text: bytes, recipient: int, is_counted: bool) -> None:
         self._partitions.network.publish(channel, text, recipient, is_counted)
@@ -132,6 +138,7 @@ class PeerRelay:
         if self._has_stopped:
             return
         if self._is_ordering and self._sequencer is not None:
+            self._partitions.replicas[0].raft.drains_before_transfer = bool(self._publishers)
             flags = OWES_MESSAGES if self._publishers else 0
             flags |= AWAITS_CHANGES if self._node.tracking.has_listeners else 0
             self._streams.set_status(flags, self._sequencer.reported_term)
@@ -190,5 +197,6 @@ class PeerRelay:
         return (
             bool(self._publishers)
             or (self._sequencer is not None and self._sequencer.has_pending)
+            or any([each.owes_messages(each.raft.term + 1) for each in self._node.replicas()])
             or any([replica.state.has_withheld_messages for replica in self._node.replicas()])
         )

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from typing import Final
 
-from respkv.clock import Clock
 from respkv.commands.common.blocking import unblock_reply
 from respkv.errors import CommandError, SlotMoved, Unblocked
 from respkv.keyspace.keyspace import Watched
@@ -11,6 +10,7 @@ from respkv.node.clients.session import Session
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.replica.pipeline import Pipeline
+from respkv.replica.runtime import Runtime
 from respkv.wire.reply import OK, OK_RESP, Reply, is_error
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
@@ -27,14 +27,15 @@ class PartitionClient(Client):
         reply_order: "ReplyOrder",
         partition: int,
         moved: Callable[[Session, int], CommandError],
-        clock: Clock,
+        runtime: Runtime,
     ) -> None:
         super().__init__()
         self.connection = connection
         self.partition = partition
         self._reply_order = reply_order
         self._moved = moved
-        self._clock = clock
+        self._runtime = runtime
+        self.reports_next_reply = False  # a replica reports only the first reply in the buffer
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
         self.whole_pipeline: Pipeline | None = None  # the connection's; `pipeline` is a part of it
@@ -58,6 +59,9 @@ class PartitionClient(Client):
         """Buffer a reply until all earlier ones are sent; after an unknown outcome, drop it."""
         if self.is_broken:
             return
+        if self.reports_next_reply:
+            self.reports_next_reply = False
+            self._runtime.replies_ready(self)
         if reply is OK:
             self.replies.append(OK_RESP)
             return
@@ -82,7 +86,7 @@ class PartitionClient(Client):
             return True
         if call.argv[0] != b"XREAD":
             return False
-        left_ms = max(call.deadline_ms - self._clock.monotonic_ms(), 1) if call.timeout_ms else 0
+        left_ms = max(call.deadline_ms - self._runtime.monotonic_ms(), 1) if call.timeout_ms else 0
         argv = [b"XREAD", b"BLOCK", b"%d" % left_ms, *call.argv[1:]]
         waiting.insert(0, ([argv], encode_command(argv)))
         self._reply_order.forget_last()
@@ -113,6 +117,19 @@ class OrderedCall:
     def __init__(self, run: Callable[[], None], is_command: bool) -> None:
         self.run = run
         self.is_command = is_command  # it replies; otherwise it completes an earlier command
+        self.is_open = False  # the later commands that it waits for are still being dispatched
+        self.later_replies: dict[PartitionClient, int] | None = None  # how many it waits for
+
+    def must_wait(self) -> bool:
+        """Return whether the call, which is next, waits for a later reply; that drains again."""
+        later = self.later_replies
+        if later is None:
+            return self.is_open
+        for source, count in later.items():
+            if len(source.replies) < count and not source.is_broken:
+                source.reports_next_reply = len(source.replies) > 0
+                return True
+        return False
 
 
 # The source of the next replies: a partition client and a count, or None and a reply or a call.
@@ -149,6 +166,19 @@ class ReplyOrder:
         """Run a call once all replies that are awaited now have been passed on."""
         self.awaited.append((None, 1, call))
         self._calls += 1
+
+    def await_later(self, connection: Session, call: OrderedCall) -> None:
+        """Make an open call wait for the commands that are now behind it, unless they may block."""
+        later: dict[PartitionClient, int] = {}
+        for source, count, reply in reversed(self.awaited):
+            if reply is call:
+                break
+            if source is not None:
+                if not later and source.may_be_blocking:
+                    count -= 1
+                later[source] = later.get(source, 0) + count
+        call.is_open, call.later_replies = False, later
+        self.drain(connection)
 
     def insert_behind_calls(self, source: PartitionClient, call: OrderedCall) -> bool:
         """Put a call before the next reply of `source`, unless no call is ahead of that reply."""
@@ -228,6 +258,8 @@ class ReplyOrder:
             if source is not None:
                 source.keep_replies()
             if isinstance(reply, OrderedCall):
+                if reply.must_wait():
+                    break
                 connection.append_encoded(out)
                 out = []
                 self._calls -= 1

@@ -125,6 +125,16 @@ class ClusterRouter:
         else:
             self.answer(connection, execute(handler, connection, argv))
 
+    def answer_after_pipeline(
+        self, connection: Session, handler: Callable[[Any, Argv], Reply], argv: Argv
+    ) -> None:
+        """Like `answer_in_order`, but the commands that are dispatched with it run first too."""
+        reply_order = self._reply_order(connection)
+        call = OrderedCall(partial(_reply_with, connection, handler, argv), True)
+        call.is_open = True
+        reply_order.add_call(call)
+        self._loop.call_soon(partial(reply_order.await_later, connection, call))
+
     def call_in_order(self, connection: Session, call: Callable[[], None]) -> None:
         """Invoke `call` once the client's commands so far are answered; later ones do not wait."""
         reply_order = self._reply_order(connection)

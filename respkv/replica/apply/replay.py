@@ -85,6 +85,7 @@ class EntryReplay:
         if runs is None:
             raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
         self.entry = entry
+        self.transactions: list[Transaction] | None = None  # a caller's list for those of the entry
         self._keyspace = keyspace
         self._marks = marks
         self._time_slice = time_slice
@@ -150,6 +151,8 @@ class EntryReplay:
                     transaction = _read_transaction(runs, self.entry, self._all_runs, self._marks)
                     transaction.time_slice = self._time_slice
                     handler = self._transaction = transaction
+                    if self.transactions is not None:
+                        self.transactions.append(transaction)
                 else:
                     handler = _handler(name, runs, self.entry, self._all_runs, self._marks)
             if keyspace.db_index != self._db:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from respkv.clock import TimeSlice
 from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
-from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
+from respkv.commands.table import PUBSUB, SPECULATIVE, Command, Handler, lookup, resolve
 from respkv.errors import (
     CommandError,
     DataDamaged,
@@ -40,6 +40,8 @@ _RERAISED: Final = (
 
 # In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
 TICKET_COMMAND: Final = b"RESPKV.TICKET"
+
+PUBLISHES: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 
 UNKNOWN_OUTCOME: Final = (
     b"DAMAGED The outcome depended on a value that is lost; see the server's log"
@@ -330,6 +332,24 @@ class Transaction:
             if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
         return joined(self.replies)
+
+    def queued_messages(self) -> list[tuple[int, Command, list[bytes]]]:
+        """Return the messages that the connection would publish, without those the ACL refuses."""
+        found: list[tuple[int, Command, list[bytes]]] = []
+        for position, (handler, argv, is_local) in enumerate(self.commands):
+            command = lookup(argv[0]) if is_local else None
+            if (
+                command is not None
+                and command.name in PUBLISHES
+                and handler is (command.in_transaction or command.handler)
+            ):
+                found.append((position, command, argv))
+        return found
+
+    @property
+    def publishes(self) -> bool:
+        """Whether its messages are due: it has run, and for the first time."""
+        return self.ran and not self.is_repeat
 
     def uncount(self, usage: CommandStats) -> None:
         """Subtract the queued commands from the command statistics, as they will not run."""

@@ -11,7 +11,7 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Outcome, Speculation
 from respkv.replica.apply.transaction import (
     DeferredReply,
@@ -37,6 +37,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import announce_end, announce_run
+from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
 from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
@@ -150,7 +151,11 @@ class Executor:
                     pass
             else:
                 speculation.task.work = None  # it never runs, so it would keep its reference cycle
-                apply_entry(replica.keyspace, entry, None, None)
+                replay = EntryReplay(replica.keyspace, entry, None, None, None)
+                if batch.messages is not None:
+                    replay.transactions = []
+                replay.run()
+                drop_aborted(batch, replay.transactions)
         replica.replay_ms += self._runtime.work_ms() - began_ms
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
@@ -232,6 +237,7 @@ class Executor:
         self.proposed_us = self._runtime.monotonic_us()
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
+        messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)
         if origin is not None:
             node, kind = origin.sender, FORWARDED
             results = encode_results(speculation.outcomes, batch)
@@ -239,7 +245,7 @@ class Executor:
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             # What the client publishes after its reply must follow its scripts' messages.
             if any([len(outcome.messages) > 0 for outcome in speculation.outcomes]):
-                replica.raft.notice_limit = min(replica.raft.notice_limit, speculation.index - 1)
+                replica.raft.withhold_notices(speculation.index)
         entry = replica.raft.propose(replica.keyspace.now_ms, payload, kind, node)
         if (entry.term, entry.index) != (speculation.term, speculation.index):
             raise InvariantViolation(
@@ -255,7 +261,7 @@ class Executor:
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(speculation.outcomes) :]
             rest.continues = batch.continues[len(speculation.outcomes) :]
-            rest.reports_changes = batch.reports_changes
+            rest.reports_changes, rest.messages = batch.reports_changes, messages
         replica.proposals.insert_rest(batch, rest)
         return False
 
@@ -317,7 +323,6 @@ class Executor:
                 publish = partial(notifier.publish, channel, message, to_shard)
                 if client is None or not client.holds_message(publish):
                     publish()
-                replica.log_writer.touch(replica)  # a follower's commit notice has waited for this
             if client is not None:
                 self._answer(replica, client, outcome, speculation.index)
             if outcome.changed:

@@ -9,7 +9,9 @@ from respkv.entry import FORWARDED, Entry
 from respkv.replica.admission import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.batch import QUEUED, SENT, Batch
+from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.message_forwarding import collect_messages, would_overtake
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.log_writer import PACE_US
 from respkv.replica.protocol.forward import (
@@ -23,7 +25,8 @@ from respkv.replica.protocol.forward import (
     ForwardingState,
     Origin,
 )
-from respkv.semantics import SESSION_SEMANTICS
+from respkv.replica.protocol.forwarded_messages import decode_messages
+from respkv.semantics import MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
 
 
 class Forwarder:
@@ -38,6 +41,7 @@ class Forwarder:
         self.arrived: list[Forward] = []  # followers' batches that are accepted but not queued yet
         self._proposals = proposals
         self._sent_us = 0
+        self._held: tuple[Batch, set[Client]] | None = None  # see `would_overtake`
 
     # --- on a follower -----------------------------------------------------------------------
 
@@ -46,6 +50,13 @@ class Forwarder:
 
         A near leader answers before the pace has passed, so that a busy node sends larger batches.
         """
+        if self._held is not None:
+            batch, clients = self._held
+            sealed = self._proposals.sealed
+            if batch in sealed and would_overtake(sealed, batch, clients):
+                replica.log_writer.touch_soon(replica)
+                return False
+            self._held = None
         if self.window.unanswered < UNPACED_MAX:
             return True
         if self.window.is_full:
@@ -56,9 +67,16 @@ class Forwarder:
         return False
 
     def forward(self, replica: ReplicaBase, batch: Batch) -> bool:
-        """Send a batch to the leader; return False while no leader would accept it."""
+        """Send a batch to the leader; return False if it must wait, as for a leader."""
         if not may_forward(replica):
             return False
+        sent = collect_messages(batch)
+        if sent is not None and replica.raft.semantics >= MESSAGE_ORDER_SEMANTICS:
+            if would_overtake(self._proposals.sealed, batch, sent.clients):
+                self._held = batch, sent.clients
+                replica.log_writer.touch_soon(replica)
+                return False
+            batch.sent_messages = sent
         batch.mark_sent(replica.raft.term, self.window.next_number())
         self._sent_us = replica.runtime.monotonic_us()
         self._send(replica, batch)
@@ -90,6 +108,7 @@ class Forwarder:
                 batch.number,
                 batch.is_speculative,
                 payload,
+                b"" if batch.sent_messages is None else b"".join(batch.sent_messages.parts),
             )
         )
 
@@ -157,7 +176,9 @@ class Forwarder:
                 continue  # its sender will resend it to the next leader
             batch = Batch(self._proposals.current.serial - 1, QUEUED)
             batch.origin = message
-            batch.payload_bytes = len(message.payload)
+            batch.payload_bytes = len(message.payload) + len(message.messages)
+            if message.messages:
+                batch.messages = decode_messages(message.messages)
             if message.is_speculative:
                 batch.is_speculative = True
                 read_items(message.payload, batch)

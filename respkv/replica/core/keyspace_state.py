@@ -124,11 +124,10 @@ class KeyspaceState:
         self.wave = []
 
     def _lose(self, value: int) -> None:
+        self._raft.release_notices(UNLIMITED)
         self._raft.may_campaign = False
         self._enter(max(self.value, value))
 
     def _enter(self, value: int) -> None:
         self.value, self.replay = value, None
-        if value != SPECULATIVE:
-            self._raft.notice_limit = UNLIMITED
         self.update_reads(False)

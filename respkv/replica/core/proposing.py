@@ -141,6 +141,8 @@ class ProposalPath(WritePath):
         except (NotLeader, NotReady):
             return False
         batch.mark_proposed(entry.term, entry.index)
+        if batch.messages is not None:
+            self.raft.withhold_notices(entry.index)
         if batch.serial == self._fence_serial and batch.origin is None:
             self._fence_index = entry.index
         if joins_wave and batch.origin is not None and not self._has_cold_keys(entry):

@@ -35,6 +35,9 @@ LOST_WITH_SCRIPT: Final = (
 )
 
 _HEAD: Final = struct.Struct("<BIQQQQQB")  # kind partition sender recipient term start number ...
+_SPECULATIVE: Final = 1  # flags in the last field of a batch's head
+_HAS_MESSAGES: Final = 2  # their length and the messages precede the payload
+_LENGTH: Final = struct.Struct("<I")
 # An entry's origin: node, start count, number, whether the batch continues, length of the results.
 _ORIGIN: Final = struct.Struct("<QQQBI")
 
@@ -42,7 +45,16 @@ _ORIGIN: Final = struct.Struct("<QQQBI")
 class Forward:
     """A batch forwarded to the leader of `term`; `is_speculative`: see `speculation.py`."""
 
-    __slots__ = ("is_speculative", "number", "payload", "recipient", "sender", "start", "term")
+    __slots__ = (
+        "is_speculative",
+        "messages",
+        "number",
+        "payload",
+        "recipient",
+        "sender",
+        "start",
+        "term",
+    )
 
     def __init__(
         self,
@@ -53,6 +65,7 @@ class Forward:
         number: int,
         is_speculative: bool,
         payload: bytes,
+        messages: bytes = b"",
     ) -> None:
         self.sender = sender
         self.recipient = recipient
@@ -61,6 +74,7 @@ class Forward:
         self.number = number
         self.is_speculative = is_speculative
         self.payload = payload
+        self.messages = messages  # see `forwarded_messages.py`
 
 
 class ForwardAnswer:
@@ -89,8 +103,11 @@ class ForwardAnswer:
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
     """Encode a message as a list of buffers."""
+    messages = b""
     if isinstance(message, Forward):
         kind, last, body = FORWARD, int(message.is_speculative), message.payload
+        if message.messages:
+            last, messages = last | _HAS_MESSAGES, message.messages
     else:
         kind, last, body = FORWARD_ANSWER, message.status, message.error
     head: bytes = _HEAD.pack(
@@ -103,7 +120,7 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
         message.number,
         last,
     )
-    return [head, body]
+    return [head, _LENGTH.pack(len(messages)), messages, body] if messages else [head, body]
 
 
 def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | ForwardAnswer]:
@@ -117,7 +134,16 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
     kind, partition, sender, recipient, term, starts, number, last = _HEAD.unpack_from(data, start)
     body = data[start + _HEAD.size : end]
     if kind == FORWARD:
-        return partition, Forward(sender, recipient, term, starts, number, last == 1, body)
+        messages = b""
+        if last & _HAS_MESSAGES:
+            payload_at = _LENGTH.size + int.from_bytes(body[: _LENGTH.size], "little")
+            if payload_at > len(body):
+                raise ValueError("a forwarded batch is truncated")
+            messages, body = body[_LENGTH.size : payload_at], body[payload_at:]
+        is_speculative = last & _SPECULATIVE != 0
+        return partition, Forward(
+            sender, recipient, term, starts, number, is_speculative, body, messages
+        )
     return partition, ForwardAnswer(sender, recipient, term, starts, number, last, body)
 
 

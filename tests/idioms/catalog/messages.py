@@ -142,6 +142,56 @@ async def messages_in_the_order_of_their_writes(app: Application) -> None:
         assert [await subscriber.message() for _ in events] == events
 
 
+@idiom("Celery's progress updates")
+async def last_message_has_the_last_value(app: Application) -> None:
+    """The messages of pipelines and transactions arrive in the order of their writes."""
+    log = app.key("log")
+    subscribers = await app.subscribe(log)
+
+    async def append(client: Connection) -> None:
+        for send in (client.pipeline, client.transaction):
+            event = unique()
+            await send(["RPUSH", log, event], ["PUBLISH", log, event])
+
+    await app.each(append, MESSAGES)
+    events = await app.client.call("LRANGE", log, 0, -1)
+    for subscriber in subscribers:
+        assert [await subscriber.message() for _ in events] == events
+
+
+@idiom("redis-py's PubSub.listen", in_cluster=False, with_faults=False)
+async def messages_precede_the_unsubscription(app: Application) -> None:
+    """A subscriber that leaves after PUBLISH has returned gets the message first."""
+
+    async def drain(subscriber: Connection) -> None:
+        channel = app.key("output", unique())
+        for publisher in app.clients[:3]:
+            await subscriber.call("SUBSCRIBE", channel)
+            assert await publisher.call("PUBLISH", channel, "last") == 1
+            await subscriber.call("UNSUBSCRIBE", channel)
+            assert not subscriber.pushes.empty()
+            assert await subscriber.message() == "last"
+
+    await on_each(await app.connect_many(), drain, MESSAGES)
+
+
+@idiom("Redis' manual of keyspace notifications", in_cluster=False, with_faults=False)
+async def no_events_of_earlier_writes(app: Application) -> None:
+    """A client that writes a key and then subscribes to its events hears only of later changes."""
+
+    async def watch(subscriber: Connection) -> None:
+        for writer in app.clients[:3]:
+            key = app.key("setting", unique())
+            await writer.call("SET", key, 1)
+            await subscriber.call("SUBSCRIBE", f"__keyspace@0__:{key}")
+            await writer.call("DEL", key)
+            assert await subscriber.message() == "del"
+            await subscriber.call("UNSUBSCRIBE", f"__keyspace@0__:{key}")
+
+    async with app.configured("notify-keyspace-events", "KA"):
+        await on_each(await app.connect_many(3), watch, 2)
+
+
 @idiom("Lettuce's and redis-py's pub/sub state")
 async def messages_only_while_subscribed(app: Application) -> None:
     """On a busy channel, messages come only between the two confirmations, and without a gap."""
@@ -178,7 +228,7 @@ async def sharded_channels(app: Application) -> None:
         assert sorted([await subscriber.message() for _ in sent]) == sorted(sent)
 
 
-@idiom("Bee-Queue's job events", in_cluster=False)
+@idiom("Bee-Queue's job events")
 async def message_ahead_of_its_write(app: Application) -> None:
     """A subscriber that reacts to a message finds the write that was pipelined behind it."""
     channel = app.key("changes")

@@ -62,6 +62,18 @@ def test_a_message_waits_for_the_commit_of_earlier_writes(name: str) -> None:
         assert publisher.replies(3) == [b"OK", 1, 1]
 
 
+def test_in_cluster_mode_a_message_waits_for_a_write_behind_it_but_not_for_blpop() -> None:
+    with placed("cluster") as place:
+        subscriber, publisher = subscriber_of(place, place.node), place.node.raw_client()
+        for node in place.cluster.nodes:
+            node.hang_disk(0.3)
+        publisher.send_all("PUBLISH news x", "SET {t}a 1", "BLPOP {t}replies 0")
+        place.cluster.advance(0.2)
+        assert subscriber.call("PING") == [b"pong", b""]
+        assert subscriber.reply()[2] == b"x"
+        assert publisher.replies(2) == [1, b"OK"]
+
+
 @everywhere
 @pytest.mark.parametrize("per_write", [1, 3, 50])
 def test_the_messages_of_one_client_keep_their_order(name: str, per_write: int) -> None:

@@ -226,3 +226,102 @@ def test_publish_needs_no_quorum(group: SimulatedReplicatedCluster) -> None:
     for _ in range(20):
         assert client.call("PUBLISH", "news", "x") == 0
     assert time.monotonic() - began < 2
+
+
+@pytest.mark.parametrize("beside", ["PING", "EVAL return 0", "SENTINEL FAILOVER mymaster"])
+def test_messages_arrive_in_the_order_of_their_writes(
+    group: SimulatedReplicatedCluster, beside: str
+) -> None:
+    leader, (slow, other) = group.leader(), group.followers()
+    subscribers = [subscriber(node) for node in group.nodes]
+    pool, bystander = [node.raw_client() for node in group.nodes], other.raw_client()
+    group.delay(leader, slow, 0.02)
+    group.delay(other, leader, 0.005)
+    leader.hang_disk(0.08)
+    for number, text in enumerate(numbers(60)):
+        write, message = ["RPUSH", "log", text], ["PUBLISH", "news", text]
+        ways: list[list[Any]] = [
+            [write, message],
+            [message, write],
+            ["MULTI", write, message, "EXEC"],
+        ]
+        if number == 10 or beside.startswith("EVAL"):
+            bystander.send_all(beside)
+        pool[number % 3].send_all(*ways[number // 3 % 3])
+        group.advance(0.002)
+    heard, log = (
+        [received(group, each) for each in subscribers],
+        leader.call("LRANGE", "log", "0", "-1"),
+    )
+    assert len(log) == 60
+    assert heard == [log] * 3
+    assert (group.leader() is not leader) == ("FAILOVER" in beside)
+
+
+def test_an_aborted_or_repeated_transaction_publishes_nothing(
+    group: SimulatedReplicatedCluster,
+) -> None:
+    follower = group.followers()[0]
+    listener, client, other = subscriber(follower), follower.raw_client(), follower.raw_client()
+    for ticket, beside in enumerate(["PING", "EVAL return 0"], 1):
+        once = "MULTI", "INCR n", "PUBLISH news once", f"RESPKV.ONCE client {ticket} EXEC"
+        for first in ("INCR n", "GET n"):
+            client.pipeline("WATCH n", "INCR n")
+            other.send_all(beside)
+            client.pipeline("INCR n", "MULTI", first, "PUBLISH news aborted", "EXEC", *once, *once)
+    assert received(group, listener) == [b"once"] * 2
+
+
+def test_a_message_with_a_write_does_not_overtake_those_without(
+    group: SimulatedReplicatedCluster,
+) -> None:
+    leader, follower = group.leader(), group.followers()[0]
+    listener, client = subscriber(leader), follower.raw_client()
+    group.delay(leader, follower, 0.02)
+    for number in range(12):
+        client.send_all(*["INCR n"] * (number % 2), f"PUBLISH news {number}")
+        group.advance(0.005)
+    assert received(group, listener) == numbers(12)
+
+
+def test_a_leader_that_was_frozen_does_not_publish_an_old_value(
+    group: SimulatedReplicatedCluster,
+) -> None:
+    leader, followers = group.leader(), group.followers()
+    client = followers[0].raw_client()
+    for node in followers:
+        group.delay(leader, node, 0.02)
+    client.send_all("SET key old", "PUBLISH news old")
+    group.advance(0.01)
+    leader.pause()
+    assert client.replies(2) == [b"OK", 0]
+    group.advance(1.5)
+    listener = Listener(followers[1])
+    client.pipeline("SET key new", "PUBLISH news new")
+    leader.resume()
+    group.advance(1)
+    assert listener.poll() == [b"new"]
+
+
+def test_a_subscriber_gets_what_was_published_before_it_leaves(
+    group: SimulatedReplicatedCluster,
+) -> None:
+    leader, slow = group.leader(), group.followers()[0]
+    group.delay(leader, slow, 0.02)
+    for leaving in ("UNSUBSCRIBE", "RESET", "QUIT"):
+        listener = subscriber(slow)
+        assert leader.call("PUBLISH", "news", "last") == 1
+        assert listener.call(leaving) == [b"message", b"news", b"last"]
+        listener.reply()
+
+
+def test_a_new_subscriber_gets_no_events_of_answered_writes() -> None:
+    with SimulatedReplicatedCluster("--notify-keyspace-events", "E$") as group:
+        leader, slow = group.leader(), group.followers()[0]
+        group.delay(leader, slow, 0.02)
+        for command in ("SUBSCRIBE __keyevent@0__:set", "PSUBSCRIBE __key*"):
+            listener = slow.raw_client()
+            leader.call("SET", "earlier", "1")
+            listener.pipeline(command)
+            leader.call("SET", "later", "1")
+            assert listener.reply()[-1] == b"later"

@@ -1,0 +1,134 @@
+"""Replicated mode: has the leader publish the messages of a follower's batch, in log order.
+
+Each node applies its own batches at its own pace. If it published their messages then, those of
+different nodes would reach the leader in any order. `node/DESIGN.md` has the rules.
+"""
+
+from typing import Final
+
+from respkv.replica.apply.speculation import Outcome
+from respkv.replica.apply.transaction import PUBLISHES, Transaction
+from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch, Item
+from respkv.replica.client import Client
+from respkv.replica.core.base import ReplicaBase
+from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
+
+MESSAGE_BYTES_MAX: Final = 4 << 20  # of one batch; more would delay Raft's messages on the link
+
+# --- on a follower -------------------------------------------------------------------------------
+
+
+def collect_messages(batch: Batch) -> SentMessages | None:
+    """Return the messages of a batch, if it has any."""
+    sent: SentMessages | None = None
+    position = 0
+    for item in batch.items:
+        client, kind = item[0], item[4]
+        is_counted = kind != LOCAL if batch.is_speculative else kind == COMPOSED
+        if is_counted:
+            position += 1
+        if client is None or not client.has_held_message:
+            continue
+        argvs = _messages_of(item)
+        if not argvs:
+            continue
+        if sent is None:
+            sent = SentMessages()
+        if _depends_on_follower(item, is_counted):
+            sent.excluded.add(client)
+        for argv in argvs:
+            if sent.size + len(argv[1]) + len(argv[2]) > MESSAGE_BYTES_MAX:
+                sent.excluded.add(client)
+            if client not in sent.excluded:
+                sent.add(client, position, is_counted, argv)
+                client.has_forwarded_message = True
+    return sent
+
+
+def _messages_of(item: Item) -> list[Argv]:
+    handler = item[1]
+    if isinstance(handler, Transaction):
+        return [argv for _, _, argv in handler.queued_messages()]
+    argvs = item[2]
+    is_message = item[4] == LOCAL and len(argvs[0]) == 3 and argvs[0][0].upper() in PUBLISHES
+    return argvs if is_message else []
+
+
+def _depends_on_follower(item: Item, runs_on_leader: bool) -> bool:
+    """Return whether an item is a transaction that subscribes, or that only this node may abort."""
+    handler = item[1]
+    if not isinstance(handler, Transaction):
+        return False
+    if not runs_on_leader and (handler.watches or item[5].is_conditional):
+        return True
+    return any([each[2] and each[1][0].upper().endswith(b"SUBSCRIBE") for each in handler.commands])
+
+
+def would_overtake(sealed: list[Batch], batch: Batch, clients: set[Client]) -> bool:
+    """Return whether one of a batch's publishers has an earlier message that is not ordered yet."""
+    for client in clients:
+        if client.awaited_message:
+            return True
+    for earlier in sealed:
+        if earlier is batch:
+            break
+        sent = earlier.sent_messages
+        if earlier.state != SENT:
+            if any([item[0] in clients and len(_messages_of(item)) > 0 for item in earlier.items]):
+                return True
+        elif sent is not None and sent.excluded and not clients.isdisjoint(sent.excluded):
+            return True
+    return False
+
+
+# --- on the leader -------------------------------------------------------------------------------
+
+
+def add_to_outcomes(batch: Batch, outcomes: list[Outcome]) -> list[ForwardedMessage] | None:
+    """Move a batch's messages among those of its scripts; return those of the items yet to run."""
+    rest: list[ForwardedMessage] = []
+    leading = 0
+    for each in batch.messages or []:
+        message = each.channel, each.text, each.to_shard
+        if each.position > len(outcomes):
+            each.position -= len(outcomes)
+            rest.append(each)
+        elif each.position == 0:
+            outcomes[0].messages.insert(leading, message)
+            leading += 1
+        else:
+            outcome = outcomes[each.position - 1]
+            handler = outcome.item[1]
+            if not each.is_conditional or (isinstance(handler, Transaction) and handler.publishes):
+                outcome.messages.append(message)
+    batch.messages = None
+    return rest or None
+
+
+def drop_aborted(batch: Batch, transactions: list[Transaction] | None) -> None:
+    """Drop the messages of the transactions that the replay of a batch's entry has not run."""
+    if batch.messages is not None and transactions is not None:
+        batch.messages = [
+            each
+            for each in batch.messages
+            if not each.is_conditional or transactions[each.position - 1].publishes
+        ]
+
+
+def publish_messages(replica: ReplicaBase, batch: Batch) -> None:
+    """Publish the messages of an applied batch, unless this leader was replaced unexpectedly.
+
+    The next leader may then have published later ones long ago.
+    """
+    if batch.term not in (replica.raft.term, replica.raft.transferred_term):
+        discard_messages(replica, batch)
+    messages, batch.messages = batch.messages, None
+    for each in messages or []:
+        replica.runtime.notifier.publish(each.channel, each.text, each.to_shard)
+
+
+def discard_messages(replica: ReplicaBase, batch: Batch) -> None:
+    """Give up the messages of a batch that may be committed, which disconnects the subscribers."""
+    if batch.messages:
+        replica.runtime.notifier.messages_lost()
+    batch.messages = None
