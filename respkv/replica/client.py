@@ -62,7 +62,7 @@ class Client:
         self.principal: Principal = NODE  # the principal of all its unanswered commands
         # Replicated mode: its last message that the leader has yet to order; see `release_output`.
         self.awaited_message: int = 0
-        self.has_held_message: bool = False  # replicated mode: a batch may have one of its messages
+        self.has_held_message: bool = False  # a message may wait for its commands in flight
         self.has_forwarded_message: bool = False  # one may have yet to come back from the leader
         self.written_index: int = 0  # the last applied entry with a write of this client
 
@@ -84,6 +84,9 @@ class Client:
     def holds_message(self, publish: Callable[[], None]) -> bool:
         """Return whether a script's message must follow held ones; if so, `publish` runs later."""
         return False
+
+    def publish_held(self) -> None:
+        """Publish the messages that have waited outside the batch for the item just applied."""
 
     def reply(self, reply: Reply) -> None:
         """Append one reply in this client's protocol version."""

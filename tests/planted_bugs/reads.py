@@ -185,6 +185,13 @@ BUGS = [
         test=_PIPELINES + "test_the_pipeline_of_a_restricted_user_is_not_interleaved",
     ),
     PlantedBug(
+        "pipeline: a forwarded message overtakes a held one",
+        "replica/core/forwarding.py",
+        [("if would_overtake(self._proposals.sealed, batch, sent.clients):", "if False:")],
+        test="tests/node/replicated/test_message_order.py::"
+        "test_a_message_with_a_write_does_not_overtake_those_without",
+    ),
+    PlantedBug(
         "pipeline: a script's message overtakes a held one",
         "node/frontend/held_messages.py",
         [("and pipeline.scripts_may_publish", "and False")],

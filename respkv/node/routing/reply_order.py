@@ -50,6 +50,10 @@ class PartitionClient(Client):
         """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
         return self._reply_order.insert_behind_calls(self, OrderedCall(publish, False))
 
+    def publish_held(self) -> None:
+        """Run the calls that are due before the next client's write, so messages keep log order."""
+        self.has_held_message = self._reply_order.run_calls(self.connection)
+
     @property
     def is_tracking(self) -> bool:
         """Whether the connection has turned CLIENT TRACKING on."""
@@ -164,6 +168,11 @@ class ReplyOrder:
 
     def add_call(self, call: OrderedCall) -> None:
         """Run a call once all replies that are awaited now have been passed on."""
+        for source, _, reply in reversed(self.awaited):
+            if source is not None:
+                source.has_held_message = True
+            elif isinstance(reply, OrderedCall):
+                break
         self.awaited.append((None, 1, call))
         self._calls += 1
 
@@ -174,6 +183,7 @@ class ReplyOrder:
             if reply is call:
                 break
             if source is not None:
+                source.has_held_message = True
                 if not later and source.may_be_blocking:
                     count -= 1
                 later[source] = later.get(source, 0) + count
@@ -251,6 +261,20 @@ class ReplyOrder:
                 connection.append_encoded(replies)
                 connection.send_replies()
                 return
+        if self._pass_on(connection):
+            self._drop_awaited()
+            connection.close_unknown()
+        connection.send_replies()
+
+    def run_calls(self, connection: Session) -> bool:
+        """Run the calls that are due, but send nothing; return whether others still wait."""
+        if self._calls:
+            self._pass_on(connection)
+        return self._calls > 0
+
+    def _pass_on(self, connection: Session) -> bool:
+        """Move the ready replies to the connection; return whether the next will never come."""
+        order = self.awaited
         out: list[Encoded] = []
         done = 0
         broken = False
@@ -283,12 +307,9 @@ class ReplyOrder:
         else:
             del order[:done]
         connection.append_encoded(out)
-        if broken:
-            self._drop_awaited()
-            connection.close_unknown()
-        elif self._is_closed and not self._calls:
+        if self._is_closed and not self._calls:
             order.clear()
-        connection.send_replies()
+        return broken
 
     def _drop_awaited(self) -> None:
         dropped, self.awaited, self._calls = self.awaited, [], 0

@@ -120,6 +120,8 @@ class Executor:
                 if keyspace.blocked.answered:
                     self._blocked.answer_unblocked(replica)
                 replica.notify_changes(client)
+            if client is not None and client.has_held_message:
+                client.publish_held()
         keyspace.context.applying = keyspace.context.in_batch = False
         keyspace.context.publish = None
 
@@ -327,6 +329,8 @@ class Executor:
                 self._answer(replica, client, outcome, speculation.index)
             if outcome.changed:
                 notifier.keys_changed(client, outcome.changed)
+            if client is not None and client.has_held_message:
+                client.publish_held()
 
     def _answer(self, replica: ReplicaBase, client: Client, outcome: Outcome, index: int) -> None:
         kind = outcome.item[4]

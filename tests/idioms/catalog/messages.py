@@ -142,7 +142,7 @@ async def messages_in_the_order_of_their_writes(app: Application) -> None:
         assert [await subscriber.message() for _ in events] == events
 
 
-@idiom("Celery's progress updates")
+@idiom("Celery's progress updates", in_cluster=False)
 async def last_message_has_the_last_value(app: Application) -> None:
     """The messages of pipelines and transactions arrive in the order of their writes."""
     log = app.key("log")

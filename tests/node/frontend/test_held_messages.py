@@ -74,6 +74,18 @@ def test_in_cluster_mode_a_message_waits_for_a_write_behind_it_but_not_for_blpop
         assert publisher.replies(2) == [1, b"OK"]
 
 
+def test_in_cluster_mode_messages_keep_the_order_of_their_writes() -> None:
+    with placed("cluster") as place:
+        subscriber = subscriber_of(place, place.node)
+        clients = [place.node.raw_client() for _ in range(3)]
+        for node in place.cluster.nodes:
+            node.hang_disk(0.1)
+        for at, way in enumerate(["plain", "transaction", "script"] * 2):
+            clients[at % 3].send_all(*publishing(way, b"{t}n", str(at)))
+            place.cluster.advance(0.002)
+        assert [int(each[2]) for each in subscriber.replies(6)] == list(range(6))
+
+
 @everywhere
 @pytest.mark.parametrize("per_write", [1, 3, 50])
 def test_the_messages_of_one_client_keep_their_order(name: str, per_write: int) -> None:
