@@ -193,9 +193,8 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: a script's message overtakes a held one",
-        "node/frontend/held_messages.py",
-        [("and pipeline.scripts_may_publish", "and False")],
-        elsewhere=("node/frontend/connection.py", "self.has_held_message and ", "False and "),
+        "node/routing/reply_order.py",
+        [("is_behind = is_behind or isinstance(reply, OrderedCall)", "is_behind = False")],
         test=_MESSAGES + "test_the_messages_of_one_client_keep_their_order",
     ),
     PlantedBug(

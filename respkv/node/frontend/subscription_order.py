@@ -1,15 +1,16 @@
 """Replicated mode: decides which changes of subscriptions wait for the messages in flight."""
 
+from functools import partial
 from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
-from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, may_match_events
+from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind, may_match_events
 from respkv.wire.run import Argv
 
 _SUBSCRIBES: Final = {b"SUBSCRIBE": CHANNEL, b"PSUBSCRIBE": PATTERN, b"SSUBSCRIBE": SHARD}
-_UNSUBSCRIBES: Final = frozenset(b"UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE RESET QUIT".split())
-CHANGES_SUBSCRIPTIONS: Final = _UNSUBSCRIBES | frozenset(_SUBSCRIBES)
+_UNSUBSCRIBES: Final = {b"UNSUBSCRIBE": CHANNEL, b"PUNSUBSCRIBE": PATTERN, b"SUNSUBSCRIBE": SHARD}
+CHANGES_SUBSCRIPTIONS: Final = frozenset((*_SUBSCRIBES, *_UNSUBSCRIBES, b"RESET", b"QUIT"))
 
 
 def awaits_messages(node: Node, session: Session, argv: Argv) -> bool:
@@ -22,7 +23,20 @@ def awaits_messages(node: Node, session: Session, argv: Argv) -> bool:
     if not _needs_barrier(node, session, argv):
         return False
     session.barrier_input, session.has_forwarded_message = session.input_serial, False
-    return node.mode.await_messages(session.resume)
+    kind = _UNSUBSCRIBES.get(argv[0].upper())
+    if kind is None or session.subscriptions is None:
+        return node.mode.await_messages(session.resume)
+    names = argv[1:] or list(session.subscriptions.names[kind])
+    if not node.mode.await_messages(partial(_finish_leaving, node, session, kind, names)):
+        return False
+    node.pubsub.begin_leaving(session, kind, names)  # so the new counts share that round trip
+    node.mode.await_counts(session)
+    return True
+
+
+def _finish_leaving(node: Node, session: Session, kind: Kind, names: list[bytes]) -> None:
+    session.resume()
+    node.pubsub.cancel_leaving(session, kind, names)  # the command may be paused or refused now
 
 
 def _needs_barrier(node: Node, session: Session, argv: Argv) -> bool:
@@ -31,7 +45,7 @@ def _needs_barrier(node: Node, session: Session, argv: Argv) -> bool:
         return any(_needs_barrier(node, session, each[1]) for each in session.transaction.commands)
     kind = _SUBSCRIBES.get(name)
     if kind is None:
-        return name in _UNSUBSCRIBES and session.subscriptions is not None
+        return name in CHANGES_SUBSCRIPTIONS and session.subscriptions is not None
     if session.has_forwarded_message:  # it must not hear what it has published before
         return True
     return node.notifications.classes != 0 and any(

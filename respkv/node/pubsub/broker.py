@@ -170,6 +170,7 @@ class PubSub:
             kind: {} for kind in KINDS
         }
         self._patterns = PatternIndex()
+        self._leaving: dict[tuple[Kind, bytes], set[Subscriber]] = {}  # see `begin_leaving`
         self.event_subscriptions = 0  # the channels and patterns for which `may_match_events`
         self.remote_subscribers = RemoteSubscribers()  # empty except in replicated mode
         self._relay = relay
@@ -210,6 +211,32 @@ class PubSub:
         if own is None or not own.names[kind]:
             return [Push([kind.unsubscribed, None, 0 if own is None else own.count(kind)])]
         return self.unsubscribe(client, kind, list(own.names[kind]))
+
+    def begin_leaving(self, client: Subscriber, kind: Kind, names: list[bytes]) -> None:
+        """Have the peers no longer count subscriptions that still get the messages in flight."""
+        for name in names:
+            if client in self.subscribers[kind].get(name, ()):
+                self._leaving.setdefault((kind, name), set()).add(client)
+                self._relay().subscription_changed(kind, name)
+
+    def cancel_leaving(self, client: Subscriber, kind: Kind, names: list[bytes]) -> None:
+        """Undo `begin_leaving` for the subscriptions that still exist."""
+        for name in names:
+            if self._pop_leaving(client, kind, name):
+                self._relay().subscription_changed(kind, name)
+
+    def reported_count(self, kind: Kind, name: bytes) -> int:
+        """Return the number of local subscribers that the peers should count."""
+        return len(self.subscribers[kind].get(name, ())) - len(self._leaving.get((kind, name), ()))
+
+    def _pop_leaving(self, client: Subscriber, kind: Kind, name: bytes) -> bool:
+        clients = self._leaving.get((kind, name))
+        if clients is None or client not in clients:
+            return False
+        clients.remove(client)
+        if not clients:
+            del self._leaving[kind, name]
+        return True
 
     def forget(self, client: Subscriber) -> None:
         """Remove all subscriptions of a client that has disconnected or sent RESET."""
@@ -298,7 +325,8 @@ class PubSub:
                 self.event_subscriptions -= may_match_events(kind, name)
                 if kind is PATTERN:
                     self._patterns.remove(name)
-            self._relay().subscription_changed(kind, name)
+            if not self._pop_leaving(client, kind, name):
+                self._relay().subscription_changed(kind, name)
             if not any(own.names.values()):
                 client.set_subscriptions(None)
         return Push([kind.unsubscribed, name, own.count(kind)])

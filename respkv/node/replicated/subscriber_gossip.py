@@ -172,7 +172,7 @@ class SubscriberGossip:
         fields: Argv = []
         size = 0
         for kind, name in names:
-            count = len(self._pubsub.subscribers[kind].get(name, ()))
+            count = self._pubsub.reported_count(kind, name)
             fields += (kind.letter, name, b"%d" % count)
             size += len(name) + 30
             if size > PART_BYTES:
