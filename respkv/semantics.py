@@ -74,3 +74,4 @@ LOG_TIME_SEMANTICS: Final = 8
 READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were read, for eviction
 # A forwarded batch carries its pub/sub messages, and a follower can wait for the leader's messages.
 MESSAGE_ORDER_SEMANTICS: Final = 8
+SCRIPT_READS_SEMANTICS: Final = 8  # forwarded results list the keys that a tracked script has read

@@ -39,7 +39,7 @@ class CommandContext:
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         # Set during speculative execution (before the batch is logged), so that scripts may write.
         self.effects: Effects | None = None
-        self.on_script_read: Callable[[], None] | None = None  # called when a script reads
+        self.on_script_read: Callable[[list[bytes]], None] | None = None  # gets each read's keys
         # Publishes a script's message (True: to a shard channel). Set only while scripts run for
         # this node's own clients.
         self.publish: Callable[[bytes, bytes, bool], None] | None = None

@@ -703,6 +703,8 @@ class Replica(ProposalPath):
         if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
         self.notify_changes(None)
+        if self.runtime.send_broadcasts is not None:  # before the reads that wait for this entry
+            self.runtime.send_broadcasts()
         self.applied_index = entry.index
         self.applied_term = entry.term
         if batch is not None and batch.messages is not None:

@@ -50,6 +50,7 @@ class Runtime(Clock):
     has_remote_peers: bool = False  # they can commit while this machine's disk stalls
     sent_messages: SentMessages | None = None  # of the forwarded batch that is being applied
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
+    send_broadcasts: Callable[[], None] | None = None  # set while BCAST invalidations wait
 
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""

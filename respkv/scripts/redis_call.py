@@ -29,6 +29,7 @@ from respkv.commands.table import (
     WRITE,
     Argv,
     Command,
+    keys_of,
 )
 from respkv.errors import (
     CommandError,
@@ -149,7 +150,7 @@ class Caller:
         if self._slot is not None:
             self._check_slot(command, argv)
         if self._on_read is not None and command.flags & READONLY:
-            self._on_read()
+            self._on_read(keys_of(command, argv))
         self._keyspace.node.command_stats.call(command.display_name)
         if command.flags & WRITE:
             return self._write(command, argv)
@@ -199,7 +200,7 @@ class Caller:
         if flags and not flags & _SPECIAL and argv[0] in (command.name, command.name.lower()):
             _plain[argv[0]] = command
         if self._on_read is not None and flags & READONLY:
-            self._on_read()
+            self._on_read(keys_of(command, argv))
         self._keyspace.node.command_stats.call(command.display_name)
         if is_logged(command, argv):
             if not flags & HOST_DEPENDENT:

@@ -1,5 +1,6 @@
 """The session: a client as the rest of the node sees it. `Connection` implements its methods."""
 
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -48,6 +49,20 @@ class ClientTracking:
         return not (self.optout and self.caching)
 
 
+class AppliedTracking:
+    """The options that decide a client's invalidations.
+
+    CLIENT TRACKING changes `Session.tracking` when it is dispatched, for the reads behind it. It
+    changes these options only after the commands before it have run.
+    """
+
+    def __init__(self) -> None:
+        self.options: ClientTracking | None = None
+        self.prefixes: set[bytes] = set()  # those in the node's index
+        # The calls yet to be applied: serial number, options (None for OFF), added prefixes.
+        self.pending: deque[tuple[int, ClientTracking | None, list[bytes]]] = deque()
+
+
 class Session(Client):
     """The state of one client: identity, user, options, transaction and subscriptions."""
 
@@ -74,6 +89,7 @@ class Session(Client):
         self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
+        self.applied_tracking: AppliedTracking | None = None  # None: off, and nothing is pending
         self.subscriptions: Subscriptions | None = None
         self.blocked: BlockedCallHandle | None = None  # the call that the client is blocked in
         self.last_search: Argv | None = None  # if it may be run again
@@ -99,8 +115,8 @@ class Session(Client):
 
     @property
     def is_tracking(self) -> bool:
-        """Whether the client has turned CLIENT TRACKING on."""
-        return self.tracking is not None
+        """Whether the client has CLIENT TRACKING on, at least for a command in flight."""
+        return self.applied_tracking is not None
 
     def as_user(self, command: Command) -> Command:
         """Return the command, wrapped so that a script or a search runs with the client's permissions."""

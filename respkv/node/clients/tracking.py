@@ -10,17 +10,17 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
 
-from respkv.commands.table import READONLY, SCRIPT, Command, keys_of
+from respkv.commands.table import READONLY, SCRIPT, Command, Handler, keys_of
 from respkv.config import Config
 from respkv.keyspace.local import Change
-from respkv.node.clients.session import ClientTracking, Session
+from respkv.node.clients.session import AppliedTracking, ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
 from respkv.node.pubsub.broker import CHANNEL
 from respkv.node.pubsub.keyspace_notifications import Notifications
-from respkv.replica.apply.client_handlers import Track, TrackedRead
+from respkv.replica.apply.client_handlers import Track, TrackedRead, KnownReply
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
-from respkv.wire.reply import Push, encode
+from respkv.wire.reply import Push, Reply, encode
 from respkv.wire.run import Argv
 
 INVALIDATE: Final = b"invalidate"
@@ -28,9 +28,18 @@ INVALIDATION_CHANNEL: Final = b"__redis__:invalidate"
 
 
 class _Runtime(Protocol):
-    before_replies: Callable[[], None] | None
+    send_broadcasts: Callable[[], None] | None
 
     def run_steps(self, steps: Steps[None]) -> None: ...
+
+
+def _applied_options(client: Session | None) -> ClientTracking | None:
+    applied = None if client is None else client.applied_tracking
+    return None if applied is None else applied.options
+
+
+def _tracks(state: ClientTracking, command: Command) -> bool:
+    return command.flags & (READONLY | SCRIPT) != 0 and state.tracks_next_read()
 
 
 class TrackingTable:
@@ -51,6 +60,7 @@ class TrackingTable:
         self.items = 0  # total number of (key, reader) pairs
         self.prefixes = PrefixIndex()
         self.tracking_clients = 0
+        self._requests = 0  # the serial number of the last CLIENT TRACKING
         self._config = config
         self._runtime = runtime
         self._clients = clients
@@ -74,52 +84,95 @@ class TrackingTable:
 
     # --- tracking clients --------------------------------------------------------------------
 
-    def enable(self, client: Session, state: ClientTracking, prefixes: list[bytes]) -> None:
-        """Turn tracking on for a client, or change its options."""
-        before = client.tracking
-        if before is None:
+    def request(self, client: Session, state: ClientTracking | None, prefixes: list[bytes]) -> None:
+        """Set the options for a client's next commands; None is OFF. `replying` must follow."""
+        applied, before = client.applied_tracking, client.tracking
+        if applied is None:
+            if state is None:
+                return
+            applied = client.applied_tracking = AppliedTracking()
             self.tracking_clients += 1
-        else:
-            state.prefixes = before.prefixes
-        client.set_tracking(state)
-        if state.bcast:
-            for prefix in prefixes or [b""]:  # as in Redis, even if it has other prefixes
+        if state is not None and state.bcast:
+            if before is not None:  # a transaction may be aborted
+                is_queued = client.transaction is not None and before is applied.options
+                state.prefixes = before.prefixes.copy() if is_queued else before.prefixes
+            prefixes = prefixes or [b""]  # as in Redis, even if it has other prefixes
+            for prefix in prefixes:
                 state.prefixes.add(prefix)
-                self.prefixes.add(prefix, client.id)
+        client.set_tracking(state)
+        self._requests += 1
+        applied.pending.append((self._requests, state, prefixes))
         self.update_watching()
 
-    def disable(self, client: Session) -> None:
-        """Turn tracking off. The client's table entries are dropped when their keys change."""
-        state = client.tracking
-        if state is None:
+    def replying(self, client: Session, reply: Reply) -> KnownReply:
+        """Return a handler that applies the client's requests so far, and returns `reply`."""
+        return KnownReply(reply, partial(self._apply, client, self._requests))
+
+    def _apply(self, client: Session, serial: int) -> None:
+        applied = client.applied_tracking
+        if applied is None:
             return
-        for prefix in state.prefixes.ordered:
-            self.prefixes.remove(prefix, client.id)
-        client.set_tracking(None)
-        self.tracking_clients -= 1
-        if not self.tracking_clients:
-            self._forget_all()
-            self.update_watching()
+        while applied.pending and applied.pending[0][0] <= serial:
+            _, applied.options, prefixes = applied.pending.popleft()
+            for prefix in prefixes:
+                applied.prefixes.add(prefix)
+                self.prefixes.add(prefix, client.id)
+            while applied.options is None and applied.prefixes:
+                self.prefixes.remove(applied.prefixes.pop(), client.id)
+        if applied.options is None and not applied.pending:
+            client.applied_tracking = None
+            self.tracking_clients -= 1
+            if not self.tracking_clients:
+                self._forget_all()
+                self.update_watching()
+
+    def apply_requests(self, client: Session) -> None:
+        """Apply all of the client's requests now."""
+        self._apply(client, self._requests)
+
+    def cancel_requests(self, client: Session) -> None:
+        """Return to the applied options, because the client's transaction has not run."""
+        applied = client.applied_tracking
+        if applied is not None and applied.pending:
+            applied.pending.clear()
+            client.set_tracking(applied.options)
+            if applied.options is not None:
+                applied.options.caching = False
+            self.apply_requests(client)
+
+    def disable(self, client: Session) -> None:
+        """Turn tracking off now. The client's table entries are dropped when their keys change."""
+        self.request(client, None, [])
+        self.apply_requests(client)
 
     # --- reads -------------------------------------------------------------------------------
 
     def with_tracking(self, client: Session, command: Command) -> Command:
         """Return the command, wrapped to track its keys if the client tracks this read."""
         state = client.tracking
-        if state is None or not command.flags & (READONLY | SCRIPT) or not state.tracks_next_read():
+        if state is None or not _tracks(state, command):
             return command
         known = state.commands.get(command.name)
         if known is None:
-
-            def tracking_of(argv: Argv) -> Track:
-                return partial(self._track_keys, client, keys_of(command, argv))
-
-            handler = TrackedRead(command.handler, command.flags & SCRIPT != 0, tracking_of)
+            handler = self.wrap(client, command, command.handler)
             known = state.commands[command.name] = command.with_handler(handler)
         return known
 
+    def wrap(self, client: Session, command: Command, handler: Handler) -> Handler:
+        """Like `with_tracking`, for any handler of the command, even one that is wrapped."""
+        if isinstance(handler, TrackedRead):
+            handler = handler.handler
+        if client.tracking is None or not _tracks(client.tracking, command):
+            return handler
+
+        def tracking_of(argv: Argv, key: bytes | None) -> Track:
+            keys = keys_of(command, argv) if key is None else [key]
+            return partial(self._track_keys, client, keys)
+
+        return TrackedRead(handler, command.flags & SCRIPT != 0, tracking_of)
+
     def _track_keys(self, client: Session, keys: list[bytes]) -> None:
-        if client.tracking is None:
+        if not client.is_tracking:
             return
         for key in keys:
             readers = self.readers.get(key)
@@ -162,7 +215,7 @@ class TrackingTable:
                 self._invalidate(writer, key)
             for prefix in self.prefixes.matching(key):
                 if not self._broadcasts:
-                    self._runtime.before_replies = self._broadcast
+                    self._runtime.send_broadcasts = self._broadcast
                 self._broadcasts.setdefault(prefix, {})[key] = writer
 
     def _forget_all(self) -> None:
@@ -173,7 +226,7 @@ class TrackingTable:
         """Send a null invalidation to every tracking client: any key may have changed."""
         self._forget_all()
         for client in list(self._clients.values()):
-            if client.tracking is not None:
+            if _applied_options(client) is not None:
                 self._send(client, None)
 
     def _invalidate(self, writer: int, key: bytes) -> None:
@@ -181,26 +234,28 @@ class TrackingTable:
         self.items -= len(readers)
         for reader in sorted(readers):
             client = self._clients.get(reader)
-            state = None if client is None else client.tracking
+            state = _applied_options(client)
             if client is None or state is None or state.bcast:
                 continue
             if not (state.noloop and reader == writer):
                 self._send(client, [key])
 
     def _broadcast(self) -> None:
+        self._runtime.send_broadcasts = None
         broadcasts, self._broadcasts = self._broadcasts, {}
         for prefix, keys in broadcasts.items():
             for reader in self.prefixes.clients(prefix):
                 client = self._clients.get(reader)
-                if client is None or client.tracking is None:
+                state = _applied_options(client)
+                if client is None or state is None:
                     continue
-                spared = reader if client.tracking.noloop else -1
+                spared = reader if state.noloop else -1
                 wanted = [key for key, writer in keys.items() if writer != spared]
                 if wanted:
                     self._send(client, wanted)
 
     def _send(self, client: Session, keys: list[bytes] | None) -> None:
-        state = client.tracking
+        state = _applied_options(client)
         target: Session | None = client
         if state is not None and state.redirect:
             target = self._clients.get(state.redirect)

@@ -59,6 +59,12 @@ class ClientPrefixes:
         if prefix or not self._has_empty():
             self.ordered.add(prefix)
 
+    def copy(self) -> "ClientPrefixes":
+        """Return the same prefixes, to be changed independently."""
+        copied = ClientPrefixes()
+        copied.ordered = self.ordered.copy()
+        return copied
+
     def overlapping(self, prefix: bytes) -> bytes | None:
         """Return the first stored prefix that overlaps `prefix`, or None.
 

@@ -54,7 +54,7 @@ def client_tracking(session: Connection, argv: Argv) -> Reply:
     if switch == b"ON":
         _turn_on(session, options)
     elif switch == b"OFF":
-        session.node.tracking.disable(session)
+        session.node.tracking.request(session, None, [])
     else:
         raise BadSyntax()
     return OK
@@ -78,7 +78,7 @@ def _turn_on(session: Connection, options: _TrackingOptions) -> None:
         _check_overlaps(before, options.prefixes)
     state = ClientTracking(redirect=options.redirect, bcast=bcast, optin=optin, optout=optout)
     state.noloop = b"NOLOOP" in flags
-    session.node.tracking.enable(session, state, options.prefixes)
+    session.node.tracking.request(session, state, options.prefixes)
     session.node.mode.tracking_changed()
 
 

@@ -158,6 +158,8 @@ class Connection(Dispatcher):
         self.last_input = node.turn_time
         runs = parser.feed(data)
         while runs:
+            if self.multi.assumed is not None and self._waiting is None:
+                self.multi.await_assumed(self)
             if runtime.storage.budget.is_partial and self.authenticated and self._waiting is None:
                 self._prefetch(runs)
             if self._waiting is not None:
@@ -318,6 +320,11 @@ class Connection(Dispatcher):
         self._state = RUNNING
         if waiting is None or self.closing:
             return
+        if self.multi.assumed is not None and not self._gathers:
+            self.multi.await_assumed(self)
+            if self.is_waiting:
+                self._waiting = waiting
+                return
         self.begin_input()
         if waiting or self._gathers:
             self._dispatch_all(waiting)
@@ -405,7 +412,7 @@ class Connection(Dispatcher):
             return
         self.closing = self._is_released = True
         self._submit_gathered()
-        self._when_answered = None
+        self._when_answered = self.multi.assumed = None
         self.multi.end(self)
         self.replies.clear()
         self._withheld.clear()

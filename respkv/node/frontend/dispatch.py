@@ -468,6 +468,8 @@ class Dispatcher(Session):
                 self._wait_until_answered(command, argv)
         elif name == b"WATCH":
             self.multi.watch(self, argv)
+        elif name == b"CLIENT|TRACKING":
+            self._change_tracking(command, argv)
         elif name == b"TIME" and not node.router.is_idle(self):
             self._submit_time(command, argv)
         elif name in READS_KEYSPACES and node.is_ahead():
@@ -484,6 +486,14 @@ class Dispatcher(Session):
             reply = _run_timed(command.handler, self, argv)
             if reply is not LATER and reply is not LATER_UNTIMED:
                 node.router.answer(self, reply)
+
+    def _change_tracking(self, command: Command, argv: Argv) -> None:
+        """Run CLIENT TRACKING. The invalidations of earlier commands follow the old options."""
+        node = self.node
+        handler = node.tracking.replying(self, _run_timed(command.handler, self, argv))
+        if node.in_cluster_mode and self.tracking is not None:
+            handler.apply()  # a later read may run in another partition before this reply is due
+        node.router.answer_in_order(self, handler, argv)
 
     def _submit_time(self, command: Command, argv: Argv) -> None:
         """Read the time after the client's earlier commands, and if possible before its later ones."""
@@ -566,6 +576,7 @@ class Dispatcher(Session):
             CommandError: there is no such database.
         """
         self.db = database_number(argv, self.node.config["databases"])
+        self.multi.keep_db(self.db)
 
     def set_tracking(self, state: ClientTracking | None) -> None:
         self.tracking = state

@@ -1,6 +1,7 @@
 """MULTI ... EXEC on one connection: queues the commands, and submits them as one transaction."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 from zlib import crc32
@@ -32,9 +33,10 @@ from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
-from respkv.replica.apply.transaction import PUBLISHES, TICKET_COMMAND, Transaction
+from respkv.replica.apply.client_handlers import KnownReply
+from respkv.replica.apply.transaction import PUBLISHES, TICKET_COMMAND, Transaction, execute
 from respkv.replica.apply.watch import WatchList
-from respkv.replica.batch import select_in_transaction
+from respkv.replica.batch import database_number, select_in_transaction
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts
 from respkv.wire.reply import QUEUED, Reply
@@ -49,6 +51,10 @@ CHANGES_REPLIES: Final = frozenset(
 NOT_QUEUED: Final = frozenset(
     b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
     b"RESPKV.REPLACE".split()
+)
+# These commands read or change the options by which the reads behind them are tracked.
+ON_TRACKING: Final = frozenset(
+    b"CLIENT|CACHING CLIENT|GETREDIR CLIENT|TRACKING CLIENT|TRACKINGINFO".split()
 )
 ABORTED: Final = b"EXECABORT Transaction discarded because of previous errors."
 ALWAYS_CHANGED: Final[Watched] = (0, b"", -1, -1)  # no modification counter is negative
@@ -66,6 +72,9 @@ class Multi:
         self.runs_alone = False  # a queued command satisfies `runs_alone`
         # False while the user's current permissions are known to allow every queued command.
         self.needs_recheck = False
+        # The transactions of the last pipeline whose SELECT or CLIENT TRACKING the session already
+        # reflects, each with the database to return to if it does not run.
+        self.assumed: list[tuple[Transaction, int]] | None = None
         self._node = node
         self._has_watched = False  # a WATCH was submitted for `watches`, and may be in flight
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
@@ -73,12 +82,16 @@ class Multi:
         self._reads = False  # a queued data command is not a write
         self._publishes = False  # a queued command is PUBLISH or SPUBLISH
         self._uses_index = False  # a queued command is INDEXED
+        self._uses_tracking = False  # a queued command is in `ON_TRACKING`
+        self._switches_tracking = False  # a queued command is CLIENT TRACKING
+        self._uses_script_cache = False  # a queued command is SCRIPT, other than SCRIPT LOAD
 
     def begin(self, session: Session) -> None:
         """Start queueing commands, for MULTI."""
         session.transaction = Transaction(session)
         self.is_broken = self.runs_alone = self.needs_recheck = self._selects = self._reads = False
         self._uses_index = self._publishes = False
+        self._uses_tracking = self._switches_tracking = self._uses_script_cache = False
 
     def end(self, session: Session) -> None:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
@@ -168,7 +181,9 @@ class Multi:
                 self._publishes = True
             else:
                 self.runs_alone |= runs_alone(command)
-            transaction.has_scripts |= flags & SCRIPT != 0 or command.name.startswith(b"SCRIPT|")
+            transaction.has_scripts |= flags & SCRIPT != 0
+            if local:
+                self._note_local(transaction, command.name)
             if flags & INDEXED:
                 self._uses_index = True
             else:
@@ -180,6 +195,14 @@ class Multi:
                 self._reads = self._reads or flags & (READONLY | MAY_STORE) != 0
                 transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
         router.answer(session, QUEUED)
+
+    def _note_local(self, transaction: Transaction, name: bytes) -> None:
+        if name in ON_TRACKING:
+            self._uses_tracking = True
+            self._switches_tracking |= name == b"CLIENT|TRACKING"
+        elif name.startswith(b"SCRIPT|"):
+            transaction.has_scripts = True
+            self._uses_script_cache |= name != b"SCRIPT|LOAD"
 
     def _is_held(self, session: Session, command: Command, argv: Argv) -> bool:
         """Return whether a command waits for its slot's leader, and is then dispatched again.
@@ -237,8 +260,8 @@ class Multi:
             transaction.is_speculative |= transaction.writes  # otherwise nothing is logged
         is_awaited = self.runs_alone
         publish = self._hold_messages(session, transaction) if self._publishes else None
-        if transaction.has_scripts:
-            is_awaited |= self._find_scripts(session, transaction)
+        if transaction.has_scripts or self._uses_tracking:
+            is_awaited |= self._bind_handlers(session, transaction)
         if self._publishes and transaction.writes and _publishes_locally(transaction):
             self._node.mode.expect_message(session)
         raws = self._raws if transaction.writes else []
@@ -253,9 +276,68 @@ class Multi:
             watches.release()
         if publish is not None and isinstance(router, ClusterRouter):
             router.call_in_order(session, publish)
-        if is_awaited or (self._selects and _may_change_db(transaction, session.db)):
-            # The selected database is known only once the transaction has run, or was aborted.
-            session.call_when_answered(partial(_select_after, session, transaction, self._selects))
+        if self._selects or self._switches_tracking:
+            databases = 1 if self._node.in_cluster_mode else self._node.config["databases"]
+            db = _last_db(transaction, session.db, databases)
+            if db != session.db or self._switches_tracking:
+                may_abort = watches is not None or transaction.ticket is not None
+                is_awaited |= may_abort or not self._shares_outcome(session, transaction, argv)
+                self.assumed = [*(self.assumed or []), (transaction, session.db)]
+                session.db = db
+        if is_awaited:
+            session.call_when_answered(partial(self._settle_after, session, transaction))
+
+    def _shares_outcome(self, session: Session, transaction: Transaction, argv: Argv) -> bool:
+        """Return whether the rest of the pipeline joins the transaction's batch or read round.
+
+        Whatever may still refuse the transaction, such as a failover, then refuses the rest too.
+        """
+        pipeline = session.pipeline
+        if pipeline is None or not pipeline.is_short or session.held:
+            return False
+        if pipeline.last_run is not None and pipeline.last_run[-1] is argv:
+            return False  # there is no rest
+        if transaction.last_db >= 0:
+            return True
+        if self._node.in_cluster_mode:
+            return False
+        replica = self._node.replica
+        items = replica.proposals.current.items
+        if items and items[-1][1] is transaction:
+            return True
+        only_reads = not (transaction.writes or pipeline.reads_before_write)
+        return only_reads and replica.read_queue.ends_with(pipeline)
+
+    def keep_db(self, db: int) -> None:
+        """Note a SELECT outside MULTI, which holds even if an earlier transaction does not run."""
+        if self.assumed is not None:
+            self.assumed = [(transaction, db) for transaction, _ in self.assumed]
+
+    def await_assumed(self, session: Session) -> None:
+        """Suspend the client's next requests until the outcome of `assumed` is known."""
+        if self._node.router.is_idle(session):
+            self._settle(session)
+        else:
+            session.call_when_answered(partial(self._settle, session))
+
+    def _settle_after(self, session: Session, transaction: Transaction) -> None:
+        self._settle(session)
+        if self._selects and transaction.last_db >= 0:  # a new ACL may have denied a SELECT
+            session.db = transaction.last_db
+
+    def _settle(self, session: Session) -> None:
+        """Undo what was assumed of the transactions that have not run."""
+        assumed, self.assumed = self.assumed, None
+        if assumed is None:
+            return
+        if assumed[-1][0].last_db < 0:
+            self._node.tracking.cancel_requests(session)
+        else:
+            self._node.tracking.apply_requests(session)
+        for transaction, db_before in reversed(assumed):
+            if transaction.last_db >= 0:
+                break
+            session.db = db_before
 
     def _run_while_loading(self, transaction: Transaction, argv: Argv) -> Reply:
         if transaction.ticket is not None:  # its record is part of the data
@@ -304,27 +386,39 @@ class Multi:
             return held_messages.hold_queued(node, router, session, transaction)
         return None
 
-    def _find_scripts(self, session: Session, transaction: Transaction) -> bool:
-        """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.
+    def _bind_handlers(self, session: Session, transaction: Transaction) -> bool:
+        """Choose each handler by the script cache and the tracking options at its position.
 
-        Return whether the transaction itself changes the script cache. If so, the client's next
-        EVALSHA must wait for the transaction.
+        Return whether the transaction changes the script cache only when it runs. If so, the
+        client's next EVALSHA must wait for the transaction.
         """
         node = self._node
         scripts = QueuedScripts(node.scripts)
+        # As outside MULTI, a script is cached even if its command is then refused.
+        caches_now = not (self._has_watched or self._uses_script_cache or transaction.watches)
         for position, (handler, argv, local) in enumerate(transaction.commands):
-            if local:
-                scripts.follow(argv)
-                continue
-            command = lookup(argv[0])
-            if command is not None and command.flags & SCRIPT:
+            command = resolve_logged(argv)
+            if not local and command.flags & SCRIPT:
                 has_source = not (is_evalsha(command) or is_function(command))
-                command, found = scripts.with_source(command, argv)
+                if caches_now:
+                    command, argv = node.scripts.with_source(command, argv)
+                else:
+                    command, argv = scripts.with_source(command, argv)
                 handler = session.as_user(node.tracking.with_tracking(session, command)).handler
-                if has_source:
+                if has_source and not caches_now:
                     handler = CachingScript(node.scripts, handler)
-                transaction.commands[position] = handler, found, False
-        self._encode_again(transaction)
+            elif not local:
+                if self._uses_tracking:
+                    handler = node.tracking.wrap(session, command, handler)
+            elif command.name == b"CLIENT|TRACKING":
+                handler = node.tracking.replying(session, execute(handler, session, argv))
+            elif command.name in ON_TRACKING or (caches_now and command.name == b"SCRIPT|LOAD"):
+                handler = KnownReply(execute(handler, session, argv))
+            else:
+                scripts.follow(argv)
+            transaction.commands[position] = handler, argv, local
+        if transaction.has_scripts:
+            self._encode_again(transaction)
         return scripts.changes_cache
 
     def _encode_again(self, transaction: Transaction) -> None:
@@ -366,15 +460,13 @@ def _run_indexed_as_user(session: Session, transaction: Transaction) -> None:
             transaction.commands[position] = session.as_user(command).handler, argv, False
 
 
-def _may_change_db(transaction: Transaction, db: int) -> bool:
-    """Return False if the last SELECT returns to `db`, so that the outcome does not matter."""
-    selects = [each[1] for each in transaction.commands if each[0] is select_in_transaction]
-    return len(selects) > 0 and selects[-1][1] != b"%d" % db
-
-
-def _select_after(session: Session, transaction: Transaction, selects: bool) -> None:
-    if selects and transaction.last_db >= 0:
-        session.db = transaction.last_db
+def _last_db(transaction: Transaction, db: int, databases: int) -> int:
+    """Return the database that a transaction which begins in `db` leaves selected, if it runs."""
+    for handler, argv, _ in transaction.commands:
+        if handler is select_in_transaction:
+            with suppress(CommandError):
+                db = database_number(argv, databases)
+    return db
 
 
 def _refuse(error: CommandError, _: Session, argv: Argv) -> Reply:

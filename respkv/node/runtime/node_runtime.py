@@ -34,7 +34,6 @@ class NodeRuntime(Runtime):
         self.has_failed = False  # nothing is applied or sent any more
         self.is_closed = False  # no scheduled call runs any more
         self.current_client: Client | None = None  # the client whose input is being dispatched
-        self.before_replies: Callable[[], None] | None = None  # one-shot hook for this turn
         self.blocking_calls = 0  # that threads are running
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
@@ -156,9 +155,8 @@ class NodeRuntime(Runtime):
         except BaseException as error:
             self.fail(error)
             return
-        if self.before_replies is not None:
-            hook, self.before_replies = self.before_replies, None
-            hook()
+        if self.send_broadcasts is not None:
+            self.send_broadcasts()
         self._in_turn = self.has_readers = False
         self.send_messages()
         self._send_replies()

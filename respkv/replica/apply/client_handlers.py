@@ -6,6 +6,7 @@ follower recognizes these handlers by their class, and repeats their effect when
 
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from respkv.commands.table import Argv, Handler
 from respkv.keyspace.keyspace import Keyspace
@@ -15,46 +16,92 @@ from respkv.wire.reply import Reply
 
 Track = Callable[[], None]
 
+READ_BYTES_MAX: Final = 16 << 20  # of memory, for the keys that one script reads
+_KEY_OVERHEAD_BYTES: Final = 256
+
 
 class TrackedRead:
     """Wraps a read or a script of a client with CLIENT TRACKING.
 
-    `tracking_of` returns the call that tracks a command's keys. As in Redis, any read by a script
-    tracks all its declared keys.
+    `tracking_of` returns the call that tracks one key for a command, or for None its declared keys.
     """
 
     def __init__(
-        self, handler: Handler, is_script: bool, tracking_of: Callable[[Argv], Track]
+        self, handler: Handler, is_script: bool, tracking_of: Callable[[Argv, bytes | None], Track]
     ) -> None:
         self.tracking_of = tracking_of
-        self._handler = handler
+        self.handler = handler
         self._is_script = is_script
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
         if not self._is_script:
-            _track_in_order(keyspace, self.tracking_of(argv))
-            return self._handler(keyspace, argv)
-        keyspace.context.on_script_read = partial(_track_in_order, keyspace, self.tracking_of(argv))
+            track_in_order(keyspace, self.tracking_of(argv, None))
+            return self.handler(keyspace, argv)
+        keyspace.context.on_script_read = _ScriptReads(keyspace, partial(self.tracking_of, argv))
         try:
-            return self._handler(keyspace, argv)
+            return self.handler(keyspace, argv)
         finally:
             keyspace.context.on_script_read = None
 
 
-def _track_in_order(keyspace: Keyspace, track: Track) -> None:
-    """Track the keys only after all earlier changes have been turned into invalidations."""
+class _ScriptReads:
+    """Tracks the keys that a script reads, as Valkey does, and its declared ones, as Redis 7.0."""
+
+    def __init__(self, keyspace: Keyspace, tracking_of: Callable[[bytes | None], Track]) -> None:
+        self._keyspace = keyspace
+        self._tracking_of = tracking_of
+        self._track_declared = tracking_of(None)
+        self._tracked: set[bytes] = set()  # since the script's last write
+        self._changes_seen = -1
+        self._bytes = 0
+
+    def __call__(self, keys: list[bytes]) -> None:
+        changes = self._keyspace.local.changed
+        if changes is None or self._bytes > READ_BYTES_MAX:
+            return
+        if len(changes) != self._changes_seen:
+            self._tracked.clear()
+            track_in_order(self._keyspace, self._track_declared)
+        for key in keys:
+            if key not in self._tracked:
+                self._tracked.add(key)
+                self._bytes += len(key) + _KEY_OVERHEAD_BYTES
+                if self._bytes > READ_BYTES_MAX:
+                    changes.append(None)  # invalidates every key, behind the script's reply
+                    return
+                track_in_order(self._keyspace, self._tracking_of(key))
+        self._changes_seen = len(changes)
+
+
+class KnownReply:
+    """Replaces the handler of a connection command that has run already, for later commands' sake.
+
+    `apply` is the part of its effect that must follow the changes of the earlier commands.
+    """
+
+    def __init__(self, reply: Reply, apply: Track = lambda: None) -> None:
+        self.apply = apply
+        self.reply = reply
+
+    def __call__(self, client: object, argv: Argv) -> Reply:
+        self.apply()
+        return self.reply
+
+
+def track_in_order(keyspace: Keyspace, track: Track) -> None:
+    """Call `track` only after all earlier changes have been turned into invalidations."""
     changes = keyspace.local.changed
     if changes is None or not (changes or keyspace.context.effects is not None):
         track()
-    elif not changes or changes[-1] is not track:
+    else:
         changes.append(track)
 
 
-def tracking_of(handler: Handler, argv: Argv) -> Track | None:
-    """Return the call that tracks a command's keys, or None if its client does not track it."""
+def tracking_of(handler: Handler, argv: Argv, key: bytes | None = None) -> Track | None:
+    """Return the call that tracks a command's keys, or only `key`; None if it is not tracked."""
     while isinstance(handler, (AsUser, CachingScript)):
         handler = handler.handler
-    return handler.tracking_of(argv) if isinstance(handler, TrackedRead) else None
+    return handler.tracking_of(argv, key) if isinstance(handler, TrackedRead) else None
 
 
 class Publication:

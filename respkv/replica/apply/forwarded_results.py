@@ -31,6 +31,7 @@ from respkv.replica.batch import (
 )
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
+from respkv.semantics import SCRIPT_READS_SEMANTICS
 from respkv.wire.reply import EncodedReply, Reply, encode
 from respkv.wire.request import RequestParser
 from respkv.wire.run import encode_command
@@ -57,14 +58,16 @@ _REPLY: Final = struct.Struct("<?I")  # whether it is an error, bytes
 ONE_KEY: Final = 0  # kinds of changes
 ALL_KEYS: Final = 1
 READ_BY: Final = 2
+READ_KEY: Final = 3  # by the script that the last `READ_BY` names
 _CHANGE: Final = struct.Struct("<BI")  # kind, length of the key or number of the reading command
 
 
 class _Read:
     """On the leader: marks a forwarded command's read among the changes."""
 
-    def __init__(self, argv: Argv) -> None:
+    def __init__(self, argv: Argv, key: bytes | None) -> None:
         self.argv = argv
+        self.key = key  # None: the declared keys
 
     def __call__(self) -> None:
         """Do nothing: the follower tracks the keys."""
@@ -187,7 +190,7 @@ def tracked_reads(items: list[Item]) -> list[Track]:
     return [track for track in found if track is not None]
 
 
-def _encode_changes(outcome: Outcome) -> bytes:
+def _encode_changes(outcome: Outcome, semantics: int) -> bytes:
     numbers = {id(argv): number for number, (_, argv) in enumerate(_calls_of(outcome.item))}
     parts: list[bytes] = []
     listed: set[bytes] = set()  # the keys since the last read
@@ -195,7 +198,10 @@ def _encode_changes(outcome: Outcome) -> bytes:
         if change is None:
             parts.append(_CHANGE.pack(ALL_KEYS, 0))
         elif isinstance(change, _Read):
-            parts.append(_CHANGE.pack(READ_BY, numbers[id(change.argv)]))
+            if change.key is None:
+                parts.append(_CHANGE.pack(READ_BY, numbers[id(change.argv)]))
+            elif semantics >= SCRIPT_READS_SEMANTICS:
+                parts.append(_CHANGE.pack(READ_KEY, len(change.key)) + change.key)
             listed.clear()
         elif isinstance(change, bytes) and change not in listed:
             parts.append(_CHANGE.pack(ONE_KEY, len(change)) + change)
@@ -204,13 +210,13 @@ def _encode_changes(outcome: Outcome) -> bytes:
     return header + b"".join(parts)
 
 
-def encode_results(outcomes: list[Outcome], batch: Batch) -> bytes:
+def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> bytes:
     """Encode the replies of a forwarded batch, each in its client's RESP version."""
     parts: list[bytes] = []
     bytes_left = RESULTS_BYTES_MAX
     for outcome, resp in zip(outcomes, batch.versions, strict=False):
         if batch.reports_changes:
-            parts.append(_encode_changes(outcome))
+            parts.append(_encode_changes(outcome, semantics))
         handler = outcome.item[1]
         replies = outcome.replies
         if outcome.blocked is not None:
@@ -251,6 +257,7 @@ class Results:
         self._at += _RESULT.size
         calls = _calls_of(item)
         changes: list[Change] = []
+        reader = 0
         for _ in range(count):
             kind, number = _CHANGE.unpack_from(self._payload, self._at)
             self._at += _CHANGE.size
@@ -260,7 +267,13 @@ class Results:
             elif kind == ALL_KEYS:
                 changes.append(None)
             else:
-                track = tracking_of(*calls[number])
+                key: bytes | None = None
+                if kind == READ_BY:
+                    reader = number
+                else:
+                    key = self._payload[self._at : self._at + number]
+                    self._at += number
+                track = tracking_of(calls[reader][0], calls[reader][1], key)
                 if track is not None:
                     changes.append(track)
         return changes

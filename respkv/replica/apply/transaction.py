@@ -21,7 +21,7 @@ from respkv.errors import (
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
-from respkv.replica.apply.client_handlers import Publication
+from respkv.replica.apply.client_handlers import Publication, KnownReply, track_in_order
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
@@ -209,6 +209,7 @@ class Transaction:
             keyspace.trim_cache()
             if local:
                 reply = self._run_local(keyspace, handler, command_argv)
+                handler = _counted_as(handler, command_argv)
             else:
                 reply = self._run(keyspace, handler, command_argv)
                 # A read-only transaction is not logged, so it must not advance the position.
@@ -265,6 +266,7 @@ class Transaction:
             if local:
                 if not flags & PUBSUB:
                     reply = self._run_local(keyspace, handler, command_argv)
+                    handler = _counted_as(handler, command_argv)
             elif flags & (SPECULATIVE | PUBSUB) or not effects.is_logged:
                 keyspace.context.applying = False
                 reply = self._run(keyspace, handler, command_argv)
@@ -284,6 +286,9 @@ class Transaction:
 
     def _run_local(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
         """Run a command of the connection. TIME shows the time at which the others run."""
+        if isinstance(handler, KnownReply):
+            track_in_order(keyspace, handler.apply)
+            return handler.reply
         reply = execute(handler, self.client, argv)
         is_time = type(reply) is list and argv[0].upper() == b"TIME"
         return keyspace.time_reply() if is_time else reply
@@ -365,6 +370,11 @@ class Transaction:
         if broken and self.client is not None:
             self.uncount(keyspace.node.command_stats)
         return broken
+
+
+def _counted_as(handler: Handler, argv: list[bytes]) -> Handler:
+    """Return the handler by which the statistics know a connection command."""
+    return resolve(argv).handler if isinstance(handler, KnownReply) else handler
 
 
 def checked(handler: Handler, principal: Principal, keyspace: Keyspace) -> Handler:

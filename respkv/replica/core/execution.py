@@ -242,7 +242,7 @@ class Executor:
         messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)
         if origin is not None:
             node, kind = origin.sender, FORWARDED
-            results = encode_results(speculation.outcomes, batch)
+            results = encode_results(speculation.outcomes, batch, replica.raft.semantics)
             has_rest = len(speculation.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             # What the client publishes after its reply must follow its scripts' messages.

@@ -159,6 +159,36 @@ def test_a_pipeline_is_not_divided_by_fetching_a_script_from_another_node() -> N
             assert check(place.node.raw_client(), shape)[2] == number
 
 
+@pytest.mark.parametrize("name", ["standalone", "leader", "follower", "cluster"])
+def test_a_pipeline_is_not_divided_by_what_a_transaction_leaves_behind(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR.split()):
+        client = place.node.raw_client()
+        for number in range(4):
+            source = f"return {number}"
+            first = ["SCRIPT", "LOAD", source] if number % 2 else ["EVAL", source, "1", "{t}a"]
+            again = f"EVALSHA {sha1(source.encode()).hexdigest()} 1 {{t}}a"
+            assert check(client, [INCR, "MULTI", first, "EXEC", again, INCR])[4] == number
+        if name == "cluster":
+            return
+        for inside, last in (("SET a 1", INCR), ("GET a", GET), ("GET a", INCR)):
+            shape = [GET, "MULTI", "SELECT 1", inside, "EXEC", "GET a", "SELECT 0", last]
+            assert check(client, shape)[5] == b"1"
+        check(client, [INCR, "MULTI", "CLIENT TRACKING ON", "EXEC", "CLIENT TRACKING OFF", INCR])
+
+
+def test_a_refused_transaction_selects_no_database() -> None:
+    shape = ["MULTI", "SELECT 1", "SET a 1", "EXEC", "SET b 1"]
+    with placed("follower", "--busy-reply-threshold", "50") as place:
+        client, leader = place.node.raw_client(), place.cluster.leader()
+        assert client.call("SET", "a", "0") == b"OK"
+        leader.raw_client().send("EVAL", "while true do end", "0")
+        place.cluster.advance(0.01)
+        assert all(isinstance(reply, Exception) for reply in client.pipeline(*shape)[3:])
+        assert leader.call("SCRIPT", "KILL") == b"OK"
+        place.cluster.advance(0.5)
+        assert client.call("MGET", "a", "b") == [b"0", None]
+
+
 def test_a_pipeline_is_not_divided_by_costly_commands_or_long_replies() -> None:
     costly = "SETRANGE {t}large 3000000 x"
     with placed("standalone") as place:
