@@ -66,6 +66,7 @@ from respkv.storage.table import Table
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
 SEEN_EXPIRED_MAX: Final = 500
 FLUSHED_ORIGINS_MAX: Final = 8_192  # keys; a flush must read the name of each to keep its origin
+SCAN_GENERATIONS: Final = 256  # 0 stands for an unknown one
 
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
 # WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
@@ -103,6 +104,8 @@ class Keyspace:
         # The modification counters that a replay could not reproduce, because a value is lost.
         self.unknown_counters: CounterSet = set()
         self._with_origins: list[Database] = []  # until the end of the entry
+        # Node-local: by database, a mark of the last change that gave its keys other positions.
+        self.scan_generations: dict[int, int] = {}
         self.watch_table: WatchTable = WatchTable()
         # Equal on all replicas:
         self.split: SplitState = SplitState()
@@ -162,6 +165,10 @@ class Keyspace:
         """Note that all commands of the entry have run: its removals are now final."""
         while self._with_origins:
             self._with_origins.pop().use_origins(None)
+        if self.scan_generations and self.local.flushed_index == self.context.index:
+            for db, database in self.databases.items():
+                if not database.size():
+                    self.scan_generations.pop(db, None)
 
     def trim_cache(self) -> None:
         """Keep the cache and its files within their limits; call it between two commands."""
@@ -717,6 +724,8 @@ class Keyspace:
             if removed <= FLUSHED_ORIGINS_MAX and self.context.semantics >= KEY_ORIGIN_SEMANTICS:
                 self._with_origins.append(self.databases[db])
                 self.databases[db].use_origins(database.origins_after_flush())
+            else:
+                self._restart_scans(db)
             self.local.flushed_index = self.context.index
             self.local.lazy_free.add_database(database)
             if self._blocked_keys:
@@ -746,10 +755,21 @@ class Keyspace:
             self.imports.note_client_write(b"")
         self._count_keys_of(first_db, second_db)
         databases[first_db], databases[second_db] = databases[second_db], databases[first_db]
+        if first_db != second_db:
+            self._restart_scans(first_db)
+            self._restart_scans(second_db)
         if self._blocked_keys:
             self.blocked.mark_database(first_db)
             self.blocked.mark_database(second_db)
         self.select(self.db_index)
+
+    def _restart_scans(self, db: int) -> None:
+        """Begin a generation of cursors. It follows from the log index, so that nodes agree."""
+        if self.context.semantics >= KEY_ORIGIN_SEMANTICS:
+            generation = self.context.index % (SCAN_GENERATIONS - 1) + 1
+            if generation == self.scan_generations.get(db):
+                generation = generation % (SCAN_GENERATIONS - 1) + 1
+            self.scan_generations[db] = generation
 
     def drop(self, container: Container) -> None:
         """Queue a container that was detached from a value for lazy freeing."""

@@ -16,6 +16,7 @@ from respkv.semantics import KEY_ORIGIN_SEMANTICS
 from respkv.steps import finish
 from respkv.wire.run import encode_command
 from tests.commands.reference import split
+from tests.node.frontend.placements import placed
 from tests.storage.pair import NOW_MS
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
 
@@ -155,3 +156,27 @@ def test_a_split_copies_every_key_although_a_step_divides_a_replacement(step):
     apply(keyspace, "RESPKV.SPLIT COPY 9; RESPKV.SPLIT FINISH 1 1")
     assert keyspace.split.partitions == 2
     assert sorted(keyspace.database.copy_keys()) == split("{b}1 {b}2 {b}3 {b}4")
+
+
+@pytest.mark.parametrize("how", ["swap", "flush"])
+def test_a_scan_survives_the_replacement_of_its_database(
+    how: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("respkv.keyspace.keyspace.FLUSHED_ORIGINS_MAX", 10)
+    writes = [["SET", key, "1"] for key in STABLE]
+    with placed("leader") as place:
+        client = place.node.raw_client()
+        client.pipeline("SELECT 1", *writes[::-1], "SELECT 0", *writes)
+        for replaced_after in ([2], range(20)):
+            cursor, found = b"0", set()
+            for page in range(20):
+                cursor, keys = place.writable[page % 3].call("SCAN", cursor, "COUNT", "5")
+                found.update(keys)
+                if cursor == b"0":
+                    break
+                if page in replaced_after:
+                    writes.reverse()
+                    change = ["SWAPDB 0 1"] if how == "swap" else ["FLUSHDB", *writes]
+                    client.pipeline("MULTI", *change, "EXEC")
+            assert cursor == b"0"
+            assert found == set(STABLE) or len(replaced_after) > 1

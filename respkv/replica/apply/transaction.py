@@ -21,7 +21,7 @@ from respkv.errors import (
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
-from respkv.replica.apply.client_handlers import Publication, KnownReply, track_in_order
+from respkv.replica.apply.client_handlers import KnownReply, Publication, track_in_order
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
