@@ -316,17 +316,17 @@ class Multi:
     def await_assumed(self, session: Session) -> None:
         """Suspend the client's next requests until the outcome of `assumed` is known."""
         if self._node.router.is_idle(session):
-            self._settle(session)
+            self.settle(session)
         else:
-            session.call_when_answered(partial(self._settle, session))
+            session.call_when_answered(partial(self.settle, session))
 
     def _settle_after(self, session: Session, transaction: Transaction) -> None:
-        self._settle(session)
+        self.settle(session)
         if self._selects and transaction.last_db >= 0:  # a new ACL may have denied a SELECT
             session.db = transaction.last_db
 
-    def _settle(self, session: Session) -> None:
-        """Undo what was assumed of the transactions that have not run."""
+    def settle(self, session: Session) -> None:
+        """Undo what was assumed of transactions that have not run; all must be answered."""
         assumed, self.assumed = self.assumed, None
         if assumed is None:
             return

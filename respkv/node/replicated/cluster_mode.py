@@ -19,6 +19,7 @@ def route_clients(node: Node, router: ClusterRouter) -> None:
     connections = [each for each in node.clients.values() if isinstance(each, Connection)]
     for each in connections:
         each.send_replies()  # a SELECT inside MULTI takes effect with its reply
+        each.multi.settle(each)
         # A barrier remains only if a pipeline waits for the peers. None of it has been submitted.
         if each.barriers or each.db or any([db for db, _ in each.watched_keys()]):
             each.close_now()
