@@ -84,9 +84,13 @@ def test_a_broadcast_precedes_the_reply_to_a_later_read() -> None:
     with placed("follower") as place:
         client = place.node.raw_client(resp=3)
         client.call(*BCAST.split())
-        for writer in [node.raw_client() for node in place.writable] * 4:
-            writer.send("INCR", "key")
-            client.send("GET", "other")
-            value = b"%d" % writer.reply()
+        leader = place.cluster.leader()
+        place.cluster.delay(leader, place.node, 0.02)
+        for _ in range(3):
+            value = b"%d" % leader.call("INCR", "key")
             client.send("GET", "key")
-            assert client.replies(3)[-1] == value
+            place.cluster.advance(0.005)
+            place.node.pause()  # it then gets the entry and the read's confirmation together
+            place.cluster.advance(0.05)
+            place.node.resume()
+            assert client.replies(2) == [[b"invalidate", [b"key"]], value]
