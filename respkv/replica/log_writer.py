@@ -22,7 +22,7 @@ END_INTERVAL_US: Final = 1_000_000  # the least time between two stores of an id
 ADDED_BYTES_MAX: Final = 8 << 20  # with so much waiting for the disk, proposals wait for it too
 
 _SPLIT_NAME: Final = b"$12\r\nRESPKV.SPLIT\r\n"  # alone in its entry, after a count of one digit
-_LETTER_R: Final = 82
+_LETTER_S: Final = 83  # of SPLIT: many entries begin with RESPKV.AUTHOR
 
 
 class LogClient:
@@ -428,6 +428,6 @@ def _needs_sync(ready: Ready) -> bool:
     for entry in ready.entries:
         payload = entry.payload
         # Testing one byte first is much faster.
-        if len(payload) > 9 and payload[9] == _LETTER_R and payload.startswith(_SPLIT_NAME, 4):
+        if len(payload) > 16 and payload[16] == _LETTER_S and payload.startswith(_SPLIT_NAME, 4):
             return True
     return ready.needs_sync
