@@ -82,6 +82,7 @@ def test_loaded_dump_behaves_exactly_like_the_original(
     for step in before:
         apply(original, step)
         check(original)
+    original.end_entry()  # a state is saved only between entries
     loaded = load_state(list(dump_state(original)))
     assert state_digest(loaded) == state_digest(original)
     loaded.context.applying = True

@@ -31,7 +31,8 @@ def test_a_leader_keeps_its_log_for_a_follower_that_lags():
 
 @pytest.mark.slow
 def test_a_follower_that_was_down_while_a_backlog_drained_catches_up_from_the_log():
-    with SimulatedReplicatedCluster() as cluster:
+    # The server's default: the harness' own threshold is below the size of this backlog.
+    with SimulatedReplicatedCluster("--snapshot-log-bytes", "auto") as cluster:
         leader, absent = cluster.leader(), cluster.followers()[0]
         absent.kill()
         write(cluster, leader, 60, keys=60, size=500_000)

@@ -59,6 +59,7 @@ def flip(node: SimulatedNode, text: bytes = VALUE, prefix: str = "records-") -> 
 def assert_repaired(cluster: SimulatedCluster, node: SimulatedNode, data: dict = DATA) -> None:
     """Check the node's own copy of the data, also after a restart."""
     cluster._wait(lambda: node.machine.booted and count(node, "damage_repairs"))
+    cluster._wait(lambda: node.info("persistence")["loading"] == "0")
     assert node.call("MGET", *data) == list(data.values())
     cluster.advance(2)
     assert node.info()["alarms"] == "0"
