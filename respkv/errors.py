@@ -31,6 +31,14 @@ class CommandError(Exception):
         self.text: bytes = self.default_text if text is None else text
         super().__init__(self.text)
 
+    def without_frames(self) -> "CommandError":
+        """Drop the traceback and the chained exceptions, and return this error for use as a reply.
+
+        Their frames would form a reference cycle with the other replies, which may hold files.
+        """
+        self.__traceback__ = self.__context__ = self.__cause__ = None
+        return self
+
 
 class InvariantViolation(Exception):
     """An internal invariant does not hold: the replica stops rather than guess."""

@@ -75,7 +75,7 @@ class Principal:
                 reader = permissions_in(keyspace, self.name)
                 check_feed_access(keyspace.feed, reader, resolve_logged(argv), argv)
             except CommandError as error:
-                return error.with_traceback(None)
+                return error.without_frames()
         if self.version >= keyspace.users.version:
             return None
         command = resolve_logged(argv)
@@ -84,7 +84,7 @@ class Principal:
         try:
             user = permissions_in(keyspace, self.name)
         except CommandError as error:
-            return error.with_traceback(None)
+            return error.without_frames()
         if user is None:
             return None
         refusal = user.denial(command, argv)

@@ -105,7 +105,7 @@ class SteppedReply:
         try:
             return finish(self.steps)
         except CommandError as error:
-            return error.with_traceback(None)
+            return error.without_frames()
 
 
 class ArrayInParts(SteppedReply):

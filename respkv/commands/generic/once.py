@@ -59,7 +59,7 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     try:
         reply = called.handler(keyspace, call)
     except CommandError as error:
-        reply = error.with_traceback(None)
+        reply = error.without_frames()
     except RecordLost as loss:
         if is_logged:
             spread_loss(keyspace, call)

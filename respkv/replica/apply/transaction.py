@@ -65,9 +65,7 @@ def error_reply(
     """
     global internal_errors, last_failed_command
     if isinstance(error, CommandError):
-        # Break the reference cycle through the frame that holds the replies
-        error.__traceback__ = None
-        return error
+        return error.without_frames()
     if isinstance(error, RecordLost):
         if keyspace is not None and keyspace.context.applying:
             spread_loss(keyspace, argv)
@@ -302,7 +300,7 @@ class Transaction:
         try:
             effects.add(keyspace.db_index, argv)
         except CommandError as error:  # the entry's size or command limit is reached
-            return error
+            return error.without_frames()
         keyspace.context.applying = True
         reply = frozen(execute(handler, keyspace, argv))
         keyspace.context.position += 1
