@@ -20,7 +20,7 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.harness.long_threshold import lowered_threshold
 from tests.search.model.changes import KINDS
-from tests.search.workloads import NO_EXTRA, Changes, Counter, Scans
+from tests.search.workloads import NO_EXTRA, WATCHED, Changes, Counter, Scans
 from tests.simulation.data import DataClient
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.node import SimulatedNode
@@ -70,6 +70,7 @@ class SearchingCluster(Cluster):
         self.faults.saves = rng.choice((0, 200))  # followers that lag then need a snapshot
         self.faults.shortages *= 4
         self.workload.late_chunks = 20
+        self.workload.unrecorded_keys.update(WATCHED)
         self._changes, self._scans = Changes(rng), Scans(self.world, rng)
         readers = [self._scans, Counter(self.world, rng)] * 2
         self.clients = [SimulatedClient(self, *each) for each in enumerate(readers)]

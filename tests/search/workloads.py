@@ -21,6 +21,7 @@ _REFUSALS = (NO_EXTRA, "TRYAGAIN this node is still indexing", "ERR this node is
 COUNTER = "counter"  # a hash, and its index
 _CREATE_COUNTER = f"FT.CREATE {COUNTER} PREFIX 1 {COUNTER} SCHEMA n NUMERIC".split()
 _CREATIONS = "creations"  # a key that lets WATCH notice FT.CREATE
+WATCHED = encoded([_CREATIONS, *KEYS])
 _IN_SCRIPT = ["EVAL", "return redis.pcall(unpack(ARGV))", 0]
 # Both keep the counter and its index.
 _SAVE_COUNTER = f"COPY {COUNTER} {COUNTER} DB 1 REPLACE".split()
@@ -34,7 +35,9 @@ def call_of(
     """Return one command, or a transaction of several. `done` gets the reply."""
 
     def submit(connection: SimulatedConnection) -> None:
-        if len(commands) == 1:
+        if commands[0][0] == "WATCH":
+            connection.watch(db, *encoded(commands[0][1:]))
+        elif len(commands) == 1:
             connection.command(db, *encoded(commands[0]))
         else:
             connection.transaction(db, list(map(encoded, commands)))
@@ -135,7 +138,7 @@ class Scans:
                 self._compare(search, replies[-1], scanned, counter)
 
         return [
-            call_of([["WATCH", _CREATIONS, *KEYS]], replies.append),
+            call_of([["WATCH", *WATCHED]], replies.append),
             *[call_of([read], replies.append, fails_with="WRONGTYPE") for read in search.scan],
             call_of([search.argv], replies.append, fails_with=NO_INDEX),
             call_of(search.scan, done),

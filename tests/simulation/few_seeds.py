@@ -21,7 +21,7 @@ def run_until_exercised(
     """
     for seed in range(1, SEEDS_MAX + 1):
         result = run_seed(simulation, seed, seconds)
-        assert result.failure == "", f"seed {seed}"
+        assert result.failure == "", f"seed {seed}: {result.failure}"
         times -= is_exercised(Counter(result.counts))
         if not times:
             return

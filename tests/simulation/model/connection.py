@@ -84,10 +84,11 @@ class SimulatedConnection:
             self.transaction(0, commands)
         self._send(DROPPED, [b"READWRITE"])
 
-    def watch(self, db: int, key: bytes) -> None:
+    def watch(self, db: int, *keys: bytes) -> None:
         """Send WATCH."""
-        self._watched.setdefault(key, self.node.world.now)
-        self.command(db, b"WATCH", key)
+        for key in keys:
+            self._watched.setdefault(key, self.node.world.now)
+        self.command(db, b"WATCH", *keys)
 
     def echo(self, token: bytes) -> None:
         """Send ECHO, which the connection answers itself, in order with other replies."""

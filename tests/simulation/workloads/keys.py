@@ -79,6 +79,7 @@ class Workload:
         self.shares_counters = False  # all these keys have the same modification counter
         self.exact_watch_from = 0  # an EXEC whose keys were watched earlier may abort needlessly
         self.aborts: list[Abort] = []
+        self.unrecorded_keys: set[bytes] = set()  # another workload may write them at any time
         self.appends = Appends(world)
         self._world = world
         self._weights: dict[bytes, int] = {}  # key → the cost of checking its history
@@ -321,8 +322,8 @@ class Workload:
 
     def check_aborts(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
         """Check that each nil EXEC had a conflict. `keyspace_of` returns that of a key's leader."""
-        writes = {}
-        for key in {key for abort in self.aborts for key in abort.watched}:
+        writes = {key: [(0, UNKNOWN)] for key in self.unrecorded_keys}
+        for key in {key for abort in self.aborts for key in abort.watched} - self.unrecorded_keys:
             last_value = keyspace_of(key).databases[self._database_of(key)].peek(key)
             writes[key] = write_intervals(self.histories.get(key, []), last_value)
         for abort in self.aborts:
