@@ -76,6 +76,9 @@ def timed_out_consumer(cluster: GrayCluster) -> None:
 
 def silent_consumer(cluster: GrayCluster) -> None:
     """A consumer's node is frozen, and later cut off, for more than an election timeout."""
+    for node in cluster.nodes.values():  # a node that installs a snapshot closes blocked clients
+        reply = cluster.connect(node).call("CONFIG SET snapshot-log-bytes 64mb")
+        expect(reply == b"OK", f"CONFIG SET returns {reply}")
     home = cluster.pick(cluster.others(cluster.leader()))
     consumer = Consumer(cluster, home)
     with cluster.frozen(home):

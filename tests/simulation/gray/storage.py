@@ -38,6 +38,9 @@ def lagging_follower(cluster: GrayCluster) -> None:
             cached = other.partitions[0].raft.log.cached_bytes
             expect(cached <= LOG_CACHE_BYTES + IN_FLIGHT_BYTES, f"{cached} bytes of log are cached")
     acknowledged = cluster.invariants.partitions[0].applied_index
+    # Its links keep their order, as TCP does. Each reordered append would cost a probe, and so a
+    # slow fsync, and the node could fall ever further behind the workload.
+    cluster.network.distances |= {(other, node.id): 0 for other in cluster.nodes}
     node.sync_us, node.quick_syncs = (150_000, 300_000), 0
     node.boot()
     cluster.wait(lambda: node.readiness == "ready", 20_000, "a restarted node is not ready")
