@@ -42,7 +42,7 @@ class RecordingClient(Client):
 class OneVoter(Clock):
     """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
-    inputs, has_quick_syncs = 0, True  # see `Runtime`
+    inputs, has_quick_syncs, send_broadcasts = 0, True, None  # see `Runtime`
     export_in_child = None  # see `CheckpointHooks`
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
