@@ -12,7 +12,7 @@ WAIT_TICKS_MAX: Final = 10  # pub/sub needs no leader, so no client waits longer
 
 
 class MessageBarriers:
-    """The calls that wait for a barrier, at most one a client. Those of a turn share a request."""
+    """Pending barrier callbacks, at most one per client. Those of a turn share a request."""
 
     def __init__(
         self,
