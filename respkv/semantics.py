@@ -75,3 +75,4 @@ READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were rea
 # A forwarded batch carries its pub/sub messages, and a follower can wait for the leader's messages.
 MESSAGE_ORDER_SEMANTICS: Final = 8
 SCRIPT_READS_SEMANTICS: Final = 8  # forwarded results list the keys that a tracked script has read
+DEADLINE_SEMANTICS: Final = 8  # writes between nodes have deadlines, by the recipient's clock

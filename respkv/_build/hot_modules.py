@@ -66,7 +66,7 @@ MODULES = {
     "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),
     "node/stats/": ("counters",),
     "replica/": (
-        *("admission", "batch", "client", "cluster_time", "log_writer"),
+        *("admission", "batch", "client", "cluster_time", "delays", "log_writer"),
         *("maxmemory", "node_storage", "pipeline", "prefetch", "principal", "replica", "runtime"),
     ),
     "replica/apply/": (
@@ -76,7 +76,7 @@ MODULES = {
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
-        *("message_forwarding", "proposing", "wave_timing", "writes"),
+        *("late_writes", "message_forwarding", "proposing", "wave_timing", "writes"),
     ),
     "replica/protocol/": ("codec", "forward", "forwarded_messages"),
     "scripts/": (

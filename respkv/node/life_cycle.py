@@ -308,6 +308,7 @@ class LifeCycle:
 
     def _ready(self) -> None:
         node = self.node
+        node.check_stall()
         node.loading = False
         node.loaded_keys = node.key_count()
         node.users.tick()
@@ -322,9 +323,11 @@ class LifeCycle:
         while True:
             due_ms = runtime.monotonic_ms() + TICK_MS
             yield TICK_MS / 2000
+            self.node.check_stall()
             for replica in self.node.replicas():
                 replica.sweep()  # with ticks alone, an `expired` event could be over 100 ms late
             yield (due_ms - runtime.monotonic_ms()) / 1000
+            self.node.check_stall()
             if self.cluster is not None and runtime.monotonic_ms() - due_ms > STALLED_MS:
                 yield from self.cluster.network.draining()
             ticks += 1

@@ -31,6 +31,7 @@ from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.script_calls import ScriptCalls
 from respkv.node.clients.session import Session
+from respkv.node.clients.stalls import Stalls
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.clients.tracking import TrackingTable
 from respkv.node.clients.wait import ReplicationWaits
@@ -59,6 +60,7 @@ from respkv.node.stats.slowlog import SlowCommandRecorder
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.core.base import internal_command
+from respkv.replica.delays import LATE_MS
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
@@ -145,6 +147,7 @@ class Node:
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self._pause_changed)
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
+        self.stalls = Stalls(runtime, self.clients)
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
         self.fsync_checks = FsyncChecks(
             runtime, loop, self.replicas, self._reachable_peers, self._call_peers
@@ -301,6 +304,10 @@ class Node:
                 "most once a minute",
                 client.peer,
             )
+
+    def check_stall(self) -> int:
+        """See `Stalls.check`. While a standalone server stalls, no write overtakes another."""
+        return self.stalls.check(self.cluster is not None and not self.loading)
 
     def end_blocking(self, client: Session) -> None:
         """Cancel the blocked call of a closed or half-closed client, so that it pops nothing."""
@@ -460,6 +467,8 @@ class Node:
         self.output_limit: BufferLimit = limits["normal"]
         self.subscriber_limit: BufferLimit = limits["pubsub"]
         self.limits_output: bool = self.output_limit.hard > 0
+        failover_ms = config["cluster-hold-ms"] + 2 * config["cluster-election-timeout-ms"]
+        self.runtime.late_ms = max(LATE_MS, failover_ms)
         self.slow_calls.config_changed()
         larger = config["commandlog-request-larger-than"]
         self.large_request_bytes: int = larger if larger >= 0 else 1 << 60

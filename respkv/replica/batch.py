@@ -53,6 +53,8 @@ class Batch:
         self.payload: list[bytes] = []
         self.payload_bytes = 0
         self.since = 0.0  # arrival of the first item, by the clock of `CommandStats`
+        self.began_ms = 0  # likewise, by `Runtime.awake_ms`
+        self.earlier_waits: dict[Client, int] | None = None  # of writes that joined it delayed
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
         self.payload_db = 0  # the database selected at the end of the payload; -1: unknown
         self.principal = NODE  # the principal in effect at the end of the payload
@@ -80,6 +82,23 @@ class Batch:
     def is_in_flight(self) -> bool:
         """Whether the batch may commit: it is in this node's log, or was sent to the leader."""
         return self.state in (PROPOSED, SENT)
+
+    def note_wait(self, client: Client) -> None:
+        """Record that a write of the client has waited before it joined."""
+        if self.earlier_waits is None:
+            self.earlier_waits = {}
+        self.earlier_waits.setdefault(client, client.waited_ms)
+
+    def waited_ms(self, client: Client, now_ms: int) -> int:
+        """Return how long the client's writes have waited by now."""
+        earlier = self.earlier_waits
+        return now_ms - self.began_ms + (0 if earlier is None else earlier.get(client, 0))
+
+    def new_part(self) -> "Batch":
+        """Return an empty batch for some of this one's items."""
+        part = Batch(self.serial, QUEUED)
+        part.began_ms, part.earlier_waits = self.began_ms, self.earlier_waits
+        return part
 
     def mark_proposed(self, term: int, index: int) -> None:
         """Record that the batch is in this node's log."""
@@ -126,7 +145,7 @@ class Batch:
             for item in items:
                 is_read = _is_read(item) and not (is_mixed and is_plain_read(item[2]))
                 if not parts or (item[4] != LOCAL and parts[-1].is_speculative == is_read):
-                    parts.append(Batch(self.serial, QUEUED))
+                    parts.append(self.new_part())
                     parts[-1].is_speculative = not is_read
                     parts[-1].is_part = True
                 parts[-1].items.append(item)

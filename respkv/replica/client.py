@@ -65,6 +65,10 @@ class Client:
         self.has_held_message: bool = False  # a message may wait for its commands in flight
         self.has_forwarded_message: bool = False  # one may have yet to come back from the leader
         self.written_index: int = 0  # the last applied entry with a write of this client
+        self.waited_ms: int = 0  # by the current command, if it was delayed; see `delays.py`
+        self.has_given_up: bool = False  # it closed while a write was delayed: no later one runs
+        self.advanced_ms: int = 0  # when a write last left `held`
+        self.standstill_ms: int = 0  # the longest wait for that, since `held` was last empty
 
     @property
     def is_tracking(self) -> bool:
@@ -74,6 +78,10 @@ class Client:
     def hold(self, submit: Callable[[], None]) -> None:
         """Defer a submission until the client has no `barriers`."""
         self.held.append((self.db, self.pipeline, submit))
+
+    def poll_closed(self) -> bool:
+        """Like `has_closed`, and also true if the close has arrived but is not read yet."""
+        return self.has_closed
 
     def keep_replies(self) -> None:
         """Make the replies so far final, so that no read of the current pipeline runs again."""

@@ -41,6 +41,7 @@ from respkv.replica.batch import (
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.forwarding import Forwarder
+from respkv.replica.core.late_writes import drop_late_writes
 from respkv.replica.core.message_forwarding import discard_messages, drop_aborted, publish_messages
 from respkv.replica.core.proposing import ProposalPath
 from respkv.replica.legacy.script_marks import ScriptMarks
@@ -126,6 +127,10 @@ class Replica(ProposalPath):
 
     def tick(self) -> None:
         """Advance all timers by one heartbeat interval (100 ms)."""
+        proposals = self.proposals
+        peak_bytes = max(proposals.peak_bytes, proposals.pending_bytes)
+        proposals.peak_bytes = peak_bytes if self._backpressured else proposals.pending_bytes
+        self._queue_in_order()
         if self.is_script_running():
             for message in self.raft.heartbeats():
                 self.peers.send(message)
@@ -382,6 +387,7 @@ class Replica(ProposalPath):
             self.proposals.begin_leading()
             if self._forwarder is not None:
                 self._forwarder.window.begin_leading()
+            drop_late_writes(self, [*self.proposals.unproposed(), self.proposals.current])
         else:
             self._without_leader_since_ms = self.runtime.monotonic_ms()
             if self._forwarder is not None:
@@ -418,7 +424,7 @@ class Replica(ProposalPath):
 
     def enable_forwarding(self, start: int) -> None:
         """Accept writes as a follower too, and forward them. `start`: this node's start count."""
-        self._forwarder = Forwarder(self.proposals, self.raft.node_id, start)
+        self._forwarder = Forwarder(self.proposals, self._blocked, self.raft.node_id, start)
         self._blocked.node_starts = start
         self.routing.begin_forwarding()
 
@@ -774,6 +780,8 @@ class Replica(ProposalPath):
                 batch.refuse(LOST_WITH_SCRIPT)
             self._blocked.withdraw_cancelled(self, batch)
             self.proposals.has_unproposed = True
+        if self.proposals.has_older_term:  # a follower does this when it forwards
+            drop_late_writes(self, self.proposals.unproposed())
         self.proposals.recheck_older_term(self.leading_term)
         if self._forwarder is not None:
             self._forwarder.window.begin_term(term)

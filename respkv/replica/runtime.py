@@ -11,6 +11,7 @@ from respkv.clock import Clock, Rng
 from respkv.consensus.messages import Message
 from respkv.keyspace.local import Change
 from respkv.replica.client import Client
+from respkv.replica.delays import LATE_MS, PeerClocks
 from respkv.replica.node_storage import NodeStorage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.replica.protocol.forwarded_messages import SentMessages
@@ -43,6 +44,9 @@ class Runtime(Clock):
     rng: Rng
     notifier: Notifier
     storage: NodeStorage
+    peer_clocks: PeerClocks
+    awake_ms: int = 0  # a recent `monotonic_ms`; it precedes any stall that is not noticed yet
+    late_ms: int = LATE_MS  # or more, if the options let a failover take longer
     send_messages: Callable[[], None]  # flushes the messages to peers
     inputs: int = 0  # counts the arrivals of requests from the node's clients
     has_readers: bool = False  # this turn has clients that need not wait for its sync

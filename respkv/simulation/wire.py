@@ -56,6 +56,12 @@ class End(asyncio.Transport):
         """Return whether this end is closed."""
         return self._is_closed
 
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        """Return an address, or the result for `network.socket_state`."""
+        if name == "socket_state":
+            return bool(self._arrived), self._is_closed or b"" in self._arrived
+        return super().get_extra_info(name, default)
+
     def pause_reading(self) -> None:
         """Buffer incoming data instead of delivering it."""
         self._reads = False

@@ -6,6 +6,7 @@ import locale
 import os
 import re
 import resource
+import select
 import signal
 import subprocess
 import sys
@@ -42,6 +43,12 @@ class Linux(Posix):
     has_sync_process = True
     _wants_huge_pages = True
     _group_limit = 0
+
+    def poll_socket(self, fd: int) -> tuple[bool, bool]:
+        poll = select.poll()
+        poll.register(fd, select.POLLIN | select.POLLRDHUP)
+        events = dict(poll.poll(0)).get(fd, 0)
+        return events != 0, events & ~select.POLLIN != 0
 
     def allocate(self, fd: int, size: int) -> None:
         os.posix_fallocate(fd, 0, size)

@@ -3,6 +3,7 @@
 import locale
 import os
 import signal
+import socket
 import subprocess
 import time
 from abc import ABC, abstractmethod
@@ -32,6 +33,24 @@ class System(ABC):
     sighup = 0  # the signal number of SIGHUP; 0: not available
     _slow_reads_until = 0.0
     _reads_since_slow = SLOW_READS_APART
+
+    # --- sockets -----------------------------------------------------------------------------
+
+    def poll_socket(self, fd: int) -> tuple[bool, bool]:
+        """Return whether a socket is readable, and whether its peer is known to have closed.
+
+        This implementation sees a close only once the input before it has been read.
+        """
+        connected = socket.socket(fileno=fd)
+        try:
+            connected.setblocking(False)
+            return True, not connected.recv(1, socket.MSG_PEEK)
+        except BlockingIOError:
+            return False, False
+        except OSError:
+            return True, True
+        finally:
+            connected.detach()
 
     # --- files -------------------------------------------------------------------------------
 

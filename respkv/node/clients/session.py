@@ -156,6 +156,9 @@ class Session(Client):
         """Return the size of the input that is not parsed yet."""
         raise NotImplementedError
 
+    def note_stall(self, stall_ms: int) -> None:
+        """Count a stall of the process as a wait of all input so far, whether read or not."""
+
     # --- suspending requests -----------------------------------------------------------------
 
     def wait(self) -> None:

@@ -10,13 +10,14 @@ from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.replica.cluster_time import SKEW_MAX_MS
 from respkv.replica.core.log_clock import SLEW_MAX_MS
-from respkv.semantics import CLOCK_OFFSET_SEMANTICS
+from respkv.semantics import CLOCK_OFFSET_SEMANTICS, DEADLINE_SEMANTICS
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 # The reply has three Unix times: the wall clock, cluster time, and cluster time without its recent
 # jump forward. The last two are 0 until the node knows an agreed time.
 CLOCK: Final = b"CLOCK"
+MONOTONIC: Final = b"MONOTONIC"  # with this argument, the monotonic clock follows them
 ALARM: Final = "clock_skew"
 POLL_INTERVAL_MS: Final = 1_000
 RETRY_INTERVAL_MS: Final = 200  # while there is no reading from a connected node
@@ -68,11 +69,12 @@ class ClockMonitor:
         if self._view.semantics < CLOCK_OFFSET_SEMANTICS:
             return
         now_ms = self._clock.monotonic_ms()
+        argv = [CLOCK, MONOTONIC] if self._view.semantics >= DEADLINE_SEMANTICS else [CLOCK]
         for number in self._view.reachable_peers():
             interval_ms = POLL_INTERVAL_MS if number in self._readings else RETRY_INTERVAL_MS
             if number not in self._asked_ms or now_ms - self._asked_ms[number] >= interval_ms:
                 self._asked_ms[number] = now_ms
-                self._calls.call([number], [CLOCK], partial(self._handle_replies, now_ms))
+                self._calls.call([number], argv, partial(self._handle_replies, now_ms))
         self._compare()
 
     def _handle_request(self, _: int, argv: Argv, answered: Answered) -> None:
@@ -80,7 +82,8 @@ class ClockMonitor:
         now_ms = self._clock.monotonic_ms()
         if now_ms < self._jump_ends_ms:
             before_jump_ms = now_ms + self._before_jump_ms
-        answered([self._clock.now_ms(), cluster_ms, before_jump_ms])
+        times = [self._clock.now_ms(), cluster_ms, before_jump_ms]
+        answered([*times, now_ms] if MONOTONIC in argv else times)
 
     def _handle_replies(self, asked_ms: int, replies: dict[int, Reply]) -> None:
         now_ms = self._clock.monotonic_ms()
@@ -89,7 +92,9 @@ class ClockMonitor:
         middle_ms = (asked_ms + now_ms) // 2
         for number, reply in replies.items():
             match reply:
-                case [int(wall_ms), int(cluster_ms), int(before_jump_ms)]:
+                case [int(wall_ms), int(cluster_ms), int(before_jump_ms), *monotonic]:
+                    if monotonic:
+                        self._clock.peer_clocks.record(number, asked_ms, monotonic[0], now_ms)
                     self._readings[number] = Reading(
                         now_ms,
                         now_ms - middle_ms,

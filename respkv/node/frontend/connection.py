@@ -11,6 +11,7 @@ from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import BufferLimit
 from respkv.errors import CommandError, StillIndexing, TryAgain
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
+from respkv.network.socket_state import socket_state
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.dispatch import Dispatcher
@@ -19,6 +20,8 @@ from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
+from respkv.replica.delays import DELAYED_MS
+from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.wire.reply import (
     BULK_HEADERS,
     CRLF,
@@ -50,6 +53,7 @@ RECORDS: Final = "records"  # there is a backlog behind requests that wait for t
 HALF_CLOSED_SECONDS_MAX: Final = 5
 # A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
 PIECES_MAX: Final = 64
+SOCKET_BYTES_MAX: Final = 16 << 20  # input that may wait in the socket buffers of both ends
 
 
 class Connection(Dispatcher):
@@ -88,6 +92,11 @@ class Connection(Dispatcher):
         self._gathers = False
         self._in_short_pipeline = False  # one is being dispatched
         self._when_answered: Callable[[], None] | None = None
+        self._deferred_ms = 0  # since when the first of `_waiting` has waited; 0: not counted
+        self._is_paused = False  # that wait is for the end of CLIENT PAUSE
+        # `waited_ms` holds for the requests that begin within so many more bytes of input,
+        self._delayed_bytes = 0
+        self._delayed_unread = 0  # and for at most so many that are still in the socket.
 
     # --- asyncio -----------------------------------------------------------------------------
 
@@ -110,6 +119,12 @@ class Connection(Dispatcher):
             transport.write(b"-" + refusal + b"\r\n")
             self.closing = True
             transport.close()
+        elif self.node.cluster is not None:
+            self.node.check_stall()
+            wait_ms = self.node.stalls.accept_wait_ms
+            if wait_ms:  # TLS may have read requests together with the end of its handshake
+                self._note_delay(wait_ms, self.is_tls or socket_state(transport)[0])
+                self.node.call_soon(partial(self._read_delayed, 0))
 
     def data_received(self, data: bytes) -> None:
         """Run the received requests, or buffer them while earlier requests wait.
@@ -121,6 +136,12 @@ class Connection(Dispatcher):
             return
         self.node.stats.input_bytes += len(data)
         self.node.stats.socket_reads += 1
+        if self.node.cluster is not None:
+            runtime = self.node.runtime
+            if runtime.fast_monotonic_ms() - runtime.awake_ms >= DELAYED_MS:
+                self._note_delay(self.node.check_stall(), True)
+        if self._delayed_unread:
+            self._read_delayed(len(data))
         if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
                 self.node.runtime.begin_input(self)
@@ -156,6 +177,9 @@ class Connection(Dispatcher):
         self.begin_input()
         parser = self._parser
         self.last_input = node.turn_time
+        if self.waited_ms:
+            self._end_delay()
+            self._delayed_bytes -= len(data)
         runs = parser.feed(data)
         while runs:
             if self.multi.assumed is not None and self._waiting is None:
@@ -235,6 +259,8 @@ class Connection(Dispatcher):
         """Suspend the connection if these requests would read cold records."""
         probe = probe_requests(self.node.router, self, runs)
         if probe.cold:
+            if not self._backlog.size and sum([len(run[0]) for run in runs]) <= COMMANDS_MAX:
+                self._count_wait()  # a long pipeline waits for its own reads
             self.wait()
             self._prefetching = self._waiting
             if self._backlog.size:
@@ -261,6 +287,7 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0
         if self._waiting is None and not self.closing and not self.node.router.is_idle(self):
             self._pause_reading(ANSWERS)
+            self.wait()  # which is not counted as a delay
             self.call_when_answered(lambda: self._resume_reading(ANSWERS))
 
     def _pause_reading(self, reason: str) -> None:
@@ -316,6 +343,7 @@ class Connection(Dispatcher):
         self._check_answered()
 
     def resume(self) -> None:
+        deferred_ms = self._end_wait() if self._deferred_ms else 0
         waiting, self._waiting = self._waiting, None
         self._state = RUNNING
         if waiting is None or self.closing:
@@ -329,6 +357,8 @@ class Connection(Dispatcher):
         if waiting or self._gathers:
             self._dispatch_all(waiting)
         still_waiting = self.requests_waiting()
+        if deferred_ms and waiting and still_waiting and still_waiting[0][0][0] is waiting[0][0][0]:
+            self._deferred_ms = deferred_ms  # the same request goes on waiting
         if self._has_eof and (still_waiting is None or len(still_waiting) < len(waiting)):
             self.last_input = self.node.turn_time  # only a lack of progress times out
         if self.closing or still_waiting is not None:
@@ -431,6 +461,48 @@ class Connection(Dispatcher):
             if self._streamed.is_stalled:
                 self._streamed.is_stalled = False
                 self.node.long_replies.add(self)
+
+    # --- delayed input; see "Late writes" in replica/DESIGN.md --------------------------------
+
+    def poll_closed(self) -> bool:
+        return self.has_closed or self._is_lost or socket_state(self._transport)[1]
+
+    def note_stall(self, stall_ms: int) -> None:
+        self._note_delay(stall_ms, not self._is_lost and socket_state(self._transport)[0])
+
+    def _count_wait(self) -> None:
+        """Before the connection is suspended: its requests will wait for others than itself."""
+        if self._waiting is None:
+            self._deferred_ms = self.node.runtime.fast_monotonic_ms()
+            self._is_paused = self.node.guarded and self.node.pause.holds(self)
+
+    def _end_wait(self) -> int:
+        """Add the wait to the requests. Return when it began, or 0 for a pause, which has no limit."""
+        began_ms, self._deferred_ms = self._deferred_ms, 0
+        waited_ms = self.node.runtime.fast_monotonic_ms() - began_ms
+        if waited_ms >= DELAYED_MS:
+            is_unread = bool(self._read_pause_reasons) and socket_state(self._transport)[0]
+            self._note_delay(DELAYED_MS if self._is_paused else waited_ms, is_unread)
+        return 0 if self._is_paused else began_ms
+
+    def _note_delay(self, waited_ms: int, is_in_socket: bool) -> None:
+        self._end_delay()
+        if is_in_socket or self._has_input() or self._parser.buffered_bytes:
+            self.waited_ms = max(self.waited_ms, waited_ms)
+            self._delayed_bytes = self._backlog.size
+            if is_in_socket:
+                self._delayed_unread = SOCKET_BYTES_MAX
+
+    def _read_delayed(self, size: int) -> None:
+        """Count bytes that have waited in the socket. Once that is empty, further input is new."""
+        self._delayed_bytes += size
+        has_more = size < self._delayed_unread and socket_state(self._transport)[0]
+        self._delayed_unread = self._delayed_unread - size if has_more else 0
+
+    def _end_delay(self) -> None:
+        has_unparsed = self._delayed_bytes + self._parser.buffered_bytes > 0
+        if not (has_unparsed or self._waiting or self._delayed_unread):
+            self.waited_ms = 0
 
     # --- replies -----------------------------------------------------------------------------
 
@@ -630,6 +702,8 @@ class Connection(Dispatcher):
             self.abort()
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
+        if self.node.cluster is not None:
+            self._count_wait()
         self.wait()
         self._when_answered = partial(self._call_and_resume, call)
         self._check_answered()
@@ -719,6 +793,8 @@ class Connection(Dispatcher):
         return ClientEndpoint(host, listener, self.is_tls)
 
     def wait_with(self, argvs: list[Argv]) -> None:
+        if self.node.cluster is not None or self.node.guarded:
+            self._count_wait()
         self.wait()
         waiting = self._waiting
         if waiting is not None and argvs:

@@ -51,6 +51,7 @@ from respkv.node.runtime.loop import Timer
 from respkv.replica.apply.transaction import PUBLISHES, execute
 from respkv.replica.batch import database_number, time_in_pipeline
 from respkv.replica.client import BlockedCallHandle
+from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
@@ -72,6 +73,8 @@ RUN_IN_ORDER: Final = PUBLISHES | frozenset(
     b"CLIENT|REPLY PUBSUB|CHANNELS PUBSUB|HELP PUBSUB|NUMPAT PUBSUB|NUMSUB PUBSUB|SHARDCHANNELS "
     b"PUBSUB|SHARDNUMSUB".split()
 )
+# Connection commands that change replicated state through a client of their own.
+INDIRECT_WRITES: Final = frozenset(b"ACL|DELUSER ACL|LOAD ACL|SETUSER CONFIG|SET MIGRATE".split())
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 LATER_UNTIMED: Final = object()  # likewise, and the handler records its own duration
 _ONCE: Final = once.ONCE
@@ -466,6 +469,8 @@ class Dispatcher(Session):
                 self._run_in_order(command, argv)
             else:
                 self._wait_until_answered(command, argv)
+        elif self.waited_ms and name in INDIRECT_WRITES and self._is_late():
+            node.router.answer(self, CommandError(TOO_LATE))
         elif name == b"WATCH":
             self.multi.watch(self, argv)
         elif name == b"CLIENT|TRACKING":
@@ -486,6 +491,10 @@ class Dispatcher(Session):
             reply = _run_timed(command.handler, self, argv)
             if reply is not LATER and reply is not LATER_UNTIMED:
                 node.router.answer(self, reply)
+
+    def _is_late(self) -> bool:
+        limit_ms = 0 if self.node.cluster is None else self.node.runtime.late_ms
+        return must_drop(self, self.waited_ms, limit_ms)
 
     def _change_tracking(self, command: Command, argv: Argv) -> None:
         """Run CLIENT TRACKING. The invalidations of earlier commands follow the old options."""

@@ -5,13 +5,13 @@ all that the leader had committed when it received the request (Raft thesis, sec
 can also run on the leader.
 
 A reply is empty, an error, or a RESP array: the number of partitions after the partition's last
-split, and for SCAN the cursor and the keys.
+split, and for SCAN the cursor and the keys. The `index` of a request with a command is its deadline,
+by the leader's monotonic clock.
 """
 
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.clock import Clock
 from respkv.cluster.rpc import LEADER_REPLY, LEADER_REQUEST, OUTCOME_UNKNOWN, RpcMessage
 from respkv.cluster.view import ClusterView
 from respkv.commands.arguments import int64_or_none
@@ -19,7 +19,9 @@ from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, LeadersChanged
 from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
+from respkv.replica.delays import DELAYED_MS
 from respkv.replica.replica import Replica
+from respkv.replica.runtime import Runtime
 from respkv.semantics import LEADER_RPC_SEMANTICS
 from respkv.wire.reply import OK, Reply, SteppedReply
 from respkv.wire.request import RequestParser, parse_batch
@@ -65,7 +67,7 @@ class LeaderRpc:
         handle_change: Callable[[Argv, bool, Client], None],
         grow: Callable[[int], None],
         has_omitted: Callable[[bytes, int], bool],
-        clock: Clock,
+        clock: Runtime,
         starts: int,
     ) -> None:
         """`handle_change` serves the cluster-wide changes that peers request with `change`.
@@ -103,7 +105,9 @@ class LeaderRpc:
 
         Before that, the view and `on_split` learn of the partition's last split before the command.
         """
-        self._call(partition, encode_command(argv), client, None, on_split)
+        # The caller repeats a flush that came late, unless its client has closed meanwhile.
+        delay_ms = DELAYED_MS if argv[0].upper() in (b"FLUSHALL", b"FLUSHDB") else TIMEOUT_MS
+        self._call(partition, encode_command(argv), client, None, on_split, delay_ms)
 
     def change(self, partition: int, argv: Argv, is_repeat: bool, client: Client) -> None:
         """Have the leader make a cluster-wide change; see `propagation.py`."""
@@ -137,6 +141,7 @@ class LeaderRpc:
         client: Client,
         read: Callable[[], None] | None,
         on_split: Callable[[int], None] | None = None,
+        delay_ms: int = 0,
     ) -> None:
         view = self._view
         leader = view.live_leader(partition)
@@ -144,12 +149,14 @@ class LeaderRpc:
             client.reply(LeadersChanged())
             return
         self._number += 1
-        deadline_ms = self._clock.monotonic_ms() + TIMEOUT_MS
+        now_ms = self._clock.monotonic_ms()
+        due_ms = self._clock.peer_clocks.deadline(leader, now_ms + delay_ms) if delay_ms else 0
         self._unanswered[self._number] = PendingCall(
-            partition, leader, deadline_ms, client, read, on_split
+            partition, leader, now_ms + TIMEOUT_MS, client, read, on_split
         )
         self._send(
-            partition, RpcMessage(LEADER_REQUEST, view.own_number, leader, self._number, 0, payload)
+            partition,
+            RpcMessage(LEADER_REQUEST, view.own_number, leader, self._number, due_ms, payload),
         )
 
     def poll(self) -> None:
@@ -221,7 +228,7 @@ class LeaderRpc:
                 return  # a duplicate
             self._last_write[key] = request.number
         replica = self._replicas.get(partition)
-        if replica is None or not replica.leads:
+        if replica is None or not replica.leads or 0 < request.index < self._clock.monotonic_ms():
             self._answer(partition, request, LEADER_REPLY, LeadersChanged.default_text)
             return
 

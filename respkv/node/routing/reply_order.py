@@ -50,6 +50,10 @@ class PartitionClient(Client):
         """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
         return self._reply_order.insert_behind_calls(self, OrderedCall(publish, False))
 
+    def poll_closed(self) -> bool:
+        """Return whether the connection's client has closed."""
+        return self.connection.poll_closed()
+
     def publish_held(self) -> None:
         """Run the calls that are due before the next client's write, so messages keep log order."""
         self.has_held_message = self._reply_order.run_calls(self.connection)

@@ -43,6 +43,7 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
+from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
@@ -526,6 +527,7 @@ class ClusterRouter:
                 connection, reply_order, partition, self._moved, self._runtime
             )
         source.principal = connection.principal
+        source.waited_ms = connection.waited_ms
         return source
 
     def _expecting(
@@ -637,8 +639,13 @@ class ClusterRouter:
             return self.shares.local()
         return self.shares.reported()
 
-    def _retry_fan_out(self, began_ms: int, submit: Callable[[], None]) -> bool:
-        if self._runtime.monotonic_ms() - began_ms >= self._config["cluster-hold-ms"]:
+    def _retry_fan_out(
+        self, writer: Session | None, began_ms: int, submit: Callable[[], None]
+    ) -> bool:
+        waited_ms = self._runtime.monotonic_ms() - began_ms
+        if writer is not None and must_drop(writer, waited_ms, 0):
+            return False
+        if waited_ms >= self._config["cluster-hold-ms"]:
             return False
         self._loop.call_later(RETRY_SECONDS, submit)
         return True
@@ -648,6 +655,11 @@ class ClusterRouter:
         if not self.is_idle(connection):
             self._defer(connection, argvs)
             connection.call_when_answered(lambda: None)
+            return
+        writer = connection if command.flags & WRITE else None
+        if writer is not None and must_drop(writer, writer.waited_ms, self._runtime.late_ms):
+            for _ in argvs:
+                self._reject(connection, CommandError(TOO_LATE))
             return
         self.shares.note_losses()
         wanted = self._partitions_for(command)
@@ -674,7 +686,7 @@ class ClusterRouter:
             self.calls,
             command.with_handler(keys_of_partition) if command.name == b"KEYS" else command,
             argvs[0],
-            partial(self._retry_fan_out, self._runtime.monotonic_ms()),
+            partial(self._retry_fan_out, writer, self._runtime.monotonic_ms()),
             lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
         if is_listing:

@@ -8,6 +8,7 @@ from respkv.clock import Rng
 from respkv.log.wal import Wal
 from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
+from respkv.replica.delays import PeerClocks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Runtime
 from respkv.steps import Waits
@@ -31,6 +32,7 @@ class NodeRuntime(Runtime):
 
     def __init__(self, loop: Loop, rng: Rng) -> None:
         self.rng = rng
+        self.peer_clocks = PeerClocks()
         self.has_failed = False  # nothing is applied or sent any more
         self.is_closed = False  # no scheduled call runs any more
         self.current_client: Client | None = None  # the client whose input is being dispatched

@@ -218,6 +218,8 @@ class ReplicaBase(LogClient):
                     # Submissions that this one deferred are in `client.held`; the rest follows.
                     client.held.extend(held[position + 1 :])
                     break
+            if not client.held:
+                client.standstill_ms = 0
 
     # --- batching ----------------------------------------------------------------------------
 
@@ -239,6 +241,7 @@ class ReplicaBase(LogClient):
             batch.items.append((None, handler, argvs, 0, kind, batch.principal))
         if len(batch.items) == 1:
             batch.since = self.keyspace.node.command_stats.clock()
+            batch.began_ms = self.runtime.awake_ms
         self.log_writer.touch(self)
 
     def _batch_for_read(self, pipeline: Pipeline | None, argvs: list[Argv]) -> Batch:

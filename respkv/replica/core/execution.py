@@ -258,7 +258,7 @@ class Executor:
         items = speculation.pop_rest()
         if not items:
             return True
-        rest = Batch(batch.serial, QUEUED)
+        rest = batch.new_part()
         rest.items, rest.is_speculative = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(speculation.outcomes) :]

@@ -3,6 +3,8 @@
 The messages and their sequence numbers are in `protocol/forward.py`.
 """
 
+from typing import Final
+
 from respkv.commands.table import FREES, WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
@@ -11,13 +13,19 @@ from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.batch import QUEUED, SENT, Batch
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.blocking import BlockedClients
+from respkv.replica.core.late_writes import drop_late_writes
 from respkv.replica.core.message_forwarding import collect_messages, would_overtake
 from respkv.replica.core.proposal_queue import ProposalQueue
+from respkv.replica.delays import BYTES_PER_MS, DELAYED_MS
 from respkv.replica.log_writer import PACE_US
 from respkv.replica.protocol.forward import (
     BEGUN,
     ENDED,
+    LATE,
     LOST_REFUSAL,
+    MISSING,
+    PROBE,
     REFUSED,
     UNPACED_MAX,
     Forward,
@@ -26,7 +34,10 @@ from respkv.replica.protocol.forward import (
     Origin,
 )
 from respkv.replica.protocol.forwarded_messages import decode_messages
-from respkv.semantics import MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
+from respkv.semantics import DEADLINE_SEMANTICS, MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
+
+SLACK_MAX_MS: Final = 1_750
+SLACK_DECAY_MS: Final = 10  # each tick
 
 
 class Forwarder:
@@ -36,11 +47,15 @@ class Forwarder:
     in the proposal queue; if it drifted upwards, the window would fill and writes would stall.
     """
 
-    def __init__(self, proposals: ProposalQueue, node: int, start: int) -> None:
+    def __init__(
+        self, proposals: ProposalQueue, blocked: BlockedClients, node: int, start: int
+    ) -> None:
         self.window = ForwardingState(node, start)
         self.arrived: list[Forward] = []  # followers' batches that are accepted but not queued yet
         self._proposals = proposals
+        self._blocked = blocked
         self._sent_us = 0
+        self._slack_ms = 0  # extends the deadlines, after some were missed
         self._held: tuple[Batch, set[Client]] | None = None  # see `would_overtake`
 
     # --- on a follower -----------------------------------------------------------------------
@@ -70,6 +85,10 @@ class Forwarder:
         """Send a batch to the leader; return False if it must wait, as for a leader."""
         if not may_forward(replica):
             return False
+        now_us = replica.runtime.monotonic_us()
+        now_ms = now_us // 1000
+        if now_ms - batch.began_ms >= DELAYED_MS or batch.earlier_waits is not None:
+            drop_late_writes(replica, [batch])
         sent = collect_messages(batch)
         if sent is not None and replica.raft.semantics >= MESSAGE_ORDER_SEMANTICS:
             if would_overtake(self._proposals.sealed, batch, sent.clients):
@@ -78,43 +97,81 @@ class Forwarder:
                 return False
             batch.sent_messages = sent
         batch.mark_sent(replica.raft.term, self.window.next_number())
-        self._sent_us = replica.runtime.monotonic_us()
-        self._send(replica, batch)
+        self._sent_us = now_us
+        self._send(replica, batch, self._deadline(replica, now_ms))
         return True
 
     def tick(self, replica: ReplicaBase) -> None:
-        """Retransmit all unanswered batches once an answer is overdue: some may have been lost."""
+        """Ask for the unanswered batches once an answer is overdue: some may have been lost."""
         raft = replica.raft
-        if self.window.is_late() and raft.role == FOLLOWER and raft.leader_id:
-            for number in self.window.given_up if replica.applied_term == raft.term else ():
-                empty = Batch(0, QUEUED)
-                empty.mark_sent(raft.term, number)
-                self._send(replica, empty)
-            for batch in self._proposals.sealed:
-                if batch.state == SENT and batch.term == raft.term:
-                    self._send(replica, batch)
+        self._slack_ms -= min(self._slack_ms, SLACK_DECAY_MS)
+        if not (self.window.is_late() and raft.role == FOLLOWER and raft.leader_id):
+            return
+        for batch in self._unanswered(replica, 0):
+            if raft.semantics >= DEADLINE_SEMANTICS:
+                self._send(replica, _placeholder(batch.term, batch.number), PROBE)
+            else:
+                self._send(replica, batch, 0)
 
-    def _send(self, replica: ReplicaBase, batch: Batch) -> None:
+    def _unanswered(self, replica: ReplicaBase, first: int) -> list[Batch]:
+        """Return the batches from this number on that the current leader may still expect."""
+        term = replica.raft.term
+        given_up = self.window.given_up if self.window.term == term else []
+        batches = [_placeholder(term, number) for number in given_up] + self._proposals.sealed
+        return [b for b in batches if b.state == SENT and b.term == term and b.number >= first]
+
+    def _send_again(self, replica: ReplicaBase, answer: ForwardAnswer) -> None:
+        """Enter a new epoch, and send what the leader lacks, without the writes that are late."""
+        raft, window = replica.raft, self.window
+        is_current = answer.term == raft.term == window.term and answer.sender == raft.leader_id
+        if not is_current or answer.epoch <= window.epoch:
+            return
+        window.epoch = answer.epoch
+        window.reset_timeout()
+        now_ms = replica.runtime.monotonic_ms()
+        batches = self._unanswered(replica, answer.number)
+        if answer.status == LATE:  # a leader that is always slow must still get batches
+            self._slack_ms = min(2 * self._slack_ms + DELAYED_MS // 2, SLACK_MAX_MS)
+        drop_late_writes(replica, batches)
+        for batch in batches:
+            if batch.is_abandoned:
+                self._blocked.save_unblock_commands(batch)
+                batch.items, batch.payload, batch.is_speculative = [], [], False
+            if batch.sent_messages is not None:
+                batch.sent_messages = collect_messages(batch)
+            self._send(replica, batch, self._deadline(replica, now_ms))
+
+    def _deadline(self, replica: ReplicaBase, now_ms: int) -> int:
+        """`now_ms` precedes the check for late writes, since the process may freeze after that."""
+        if replica.raft.semantics < DEADLINE_SEMANTICS:
+            return 0
+        delay_ms = DELAYED_MS + self._slack_ms + self._proposals.pending_bytes // BYTES_PER_MS
+        return replica.runtime.peer_clocks.deadline(replica.raft.leader_id, now_ms + delay_ms)
+
+    def _send(self, replica: ReplicaBase, batch: Batch, deadline_ms: int) -> None:
         if batch.is_speculative:
             payload = encode_items(batch.items, replica.raft.semantics >= SESSION_SEMANTICS)
         else:
             payload = b"".join(batch.payload)
-        replica.peers.send(
-            Forward(
-                replica.raft.node_id,
-                replica.raft.leader_id,
-                batch.term,
-                self.window.start,
-                batch.number,
-                batch.is_speculative,
-                payload,
-                b"" if batch.sent_messages is None else b"".join(batch.sent_messages.parts),
-            )
+        message = Forward(
+            replica.raft.node_id,
+            replica.raft.leader_id,
+            batch.term,
+            self.window.start,
+            batch.number,
+            batch.is_speculative,
+            payload,
+            b"" if batch.sent_messages is None else b"".join(batch.sent_messages.parts),
         )
+        message.epoch, message.deadline_ms = self.window.epoch, deadline_ms
+        replica.peers.send(message)
 
     def handle_answer(self, replica: ReplicaBase, answer: ForwardAnswer) -> None:
-        """Handle the leader's notice that a forwarded batch has begun, ended or been refused."""
+        """Handle the leader's notice about a forwarded batch."""
         if answer.start != self.window.start:
+            return
+        if answer.epoch:
+            self._send_again(replica, answer)
             return
         for batch in self._proposals.sealed:
             if (batch.term, batch.number) == (answer.term, answer.number):
@@ -152,7 +209,7 @@ class Forwarder:
         """Accept or refuse a batch that a follower has forwarded; duplicates are ignored."""
         if message.term != replica.leading_term:
             return
-        if self.window.accept(message):
+        if self._accepts(replica, message):
             if replica.refusals.flags & WRITE and not _is_exempt(replica, message):
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
             else:
@@ -162,6 +219,21 @@ class Forwarder:
         refusal = self.window.refusal_of(message)
         if refusal:
             answer_forward(replica, message, REFUSED, refusal)
+
+    def _accepts(self, replica: ReplicaBase, message: Forward) -> bool:
+        """Return whether a batch is the next of its sender, and in time. If so, it is counted."""
+        sender = self.window.sender_of(message)
+        if sender is None or message.number != sender.number:
+            return False
+        status = MISSING
+        if message.epoch == sender.epoch:
+            if not message.deadline_ms or replica.runtime.monotonic_ms() <= message.deadline_ms:
+                sender.number += 1
+                return True
+            sender.epoch += 1
+            status = MISSING if message.deadline_ms == PROBE else LATE
+        answer_forward(replica, message, status, b"", sender.epoch)
+        return False
 
     def has_arrived_scripts(self) -> bool:
         """Return whether one of the batches that are not queued yet must run speculatively."""
@@ -225,6 +297,12 @@ def may_forward(replica: ReplicaBase) -> bool:
     )
 
 
+def _placeholder(term: int, number: int) -> Batch:
+    batch = Batch(0, QUEUED)
+    batch.mark_sent(term, number)
+    return batch
+
+
 def _by_sender(messages: list[Forward]) -> list[Forward]:
     groups: dict[int, list[Forward]] = {}
     for message in messages:
@@ -266,17 +344,17 @@ def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:
 
 
 def answer_forward(
-    replica: ReplicaBase, message: Forward, status: int, error_line: bytes = b""
+    replica: ReplicaBase, message: Forward, status: int, error_line: bytes = b"", epoch: int = 0
 ) -> None:
-    """Notify a follower that its forwarded batch has BEGUN, ENDED or been REFUSED."""
-    replica.peers.send(
-        ForwardAnswer(
-            replica.raft.node_id,
-            message.sender,
-            message.term,
-            message.start,
-            message.number,
-            status,
-            error_line,
-        )
+    """Notify a follower of the status of its forwarded batch."""
+    answer = ForwardAnswer(
+        replica.raft.node_id,
+        message.sender,
+        message.term,
+        message.start,
+        message.number,
+        status,
+        error_line,
     )
+    answer.epoch = epoch
+    replica.peers.send(answer)

@@ -27,6 +27,7 @@ class ProposalQueue:
         self.sealed: list[Batch] = []  # short; compiled, a deque is much slower
         self.done_serial = 0  # all batches up to this serial are answered
         self.pending_bytes = 0
+        self.peak_bytes = 0  # `pending_bytes` at the last tick; under backpressure, its maximum
         self.has_unproposed = False
         self.has_older_term = False
 

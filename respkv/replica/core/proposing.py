@@ -79,6 +79,14 @@ class ProposalPath(WritePath):
         """Return whether batches of followers wait to be queued."""
         return self._forwarder is not None and bool(self._forwarder.arrived)
 
+    def _queue_in_order(self) -> None:
+        """Fix the places of the followers' batches that wait, which later writes could overtake."""
+        if self._forwarder is not None and self._forwarder.arrived:
+            self.proposals.has_unproposed = True  # only `flush` may run them
+            if self.proposals.current.items:
+                self._seal_batch()
+            self._forwarder.queue_arrived(self)
+
     def _propose_batch(self) -> None:
         if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted

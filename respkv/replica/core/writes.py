@@ -40,7 +40,9 @@ from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
+from respkv.replica.core.late_writes import EXEC, MULTI, hold_write, limit_ms
 from respkv.replica.core.reads import ReadPath
+from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.node_storage import AMPLE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.prefetch import refusal_for_read_error
@@ -65,7 +67,7 @@ class WritePath(ReadPath):
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
         if client.barriers and not self._batch_waiting_reads(client):
-            client.hold(partial(self.submit_write, client, command, argvs, raw))
+            hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
             return
         if self.redirects:
             self._redirect_all(client, argvs)
@@ -73,6 +75,8 @@ class WritePath(ReadPath):
         may_block = command.flags & BLOCKING != 0 and is_blocking(command, argvs[0])
         if may_block and client.has_closed:
             self.answer(client, unblock_reply(b"GONE"))
+            return
+        if (client.waited_ms or client.has_given_up) and self._refuses_late(client, argvs):
             return
         if command.flags & self.refusals.flags and not self._is_exempt(client, command, argvs):
             if len(argvs) > 1 and self.refusals.refuses_only_new_keys():
@@ -117,8 +121,11 @@ class WritePath(ReadPath):
             batch.payload.append(raw)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
+        if client.waited_ms:
+            batch.note_wait(client)
         if len(batch.items) == 1:
             batch.since = self.keyspace.node.command_stats.clock()
+            batch.began_ms = self.runtime.awake_ms
             self.log_writer.touch(self)
         if self.routing.forwards_writes and command.has_several_keys:
             count_cross_slot(self.keyspace.node, command, argvs)
@@ -143,12 +150,13 @@ class WritePath(ReadPath):
             self._submit_read(client, transaction, [argv])
             return
         if client.barriers and not self._batch_waiting_reads(client):
-            client.hold(
-                partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
-            )
+            submit = partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
+            hold_write(self, client, submit)
             return
         if self.redirects:
             self._redirect_all(client, [argv])
+            return
+        if (client.waited_ms or client.has_given_up) and self._refuses_late(client, [argv]):
             return
         if self.refusals.growth and transaction.may_grow:
             self.answer(client, Discarded(self.refusals.growth))
@@ -188,17 +196,26 @@ class WritePath(ReadPath):
         if transaction.is_speculative:
             batch = self._speculative_batch()
         self.log_client_context(client)
-        batch.log(b"*1\r\n$5\r\nMULTI\r\n")
+        batch.log(MULTI)
         if transaction.ticket is not None:
             batch.log(encode_command(transaction.ticket))
         for watched in transaction.watches:
             batch.log(encode_watched(watched))
         for raw in raws:
             batch.log(raw)
-        batch.log(b"*1\r\n$4\r\nEXEC\r\n")
+        batch.log(EXEC)
         if changes_db:
             batch.payload_db = -1
+        if client.waited_ms:
+            batch.note_wait(client)
         self.join_batch(client, transaction, [argv], COMPOSED)
+
+    def _refuses_late(self, client: Client, argvs: list[Argv]) -> bool:
+        if not must_drop(client, client.waited_ms, limit_ms(self)):
+            return False
+        for _ in argvs:
+            self.answer(client, CommandError(TOO_LATE))
+        return True
 
     def _make_room(self, client: Client, pipeline: Pipeline) -> bool:
         if pipeline.answered is not None:
@@ -390,8 +407,8 @@ class WritePath(ReadPath):
         submit: Callable[[], None],
         is_due: Callable[[], bool] | None = None,
     ) -> None:
+        hold_write(self, client, submit)
         client.barriers += 1  # the client's next commands wait behind it
-        client.hold(submit)
         self._backpressured.append((client, size, cost, is_due))
 
     def _resume_backpressured(self) -> None:

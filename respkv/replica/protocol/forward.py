@@ -5,6 +5,9 @@ one batch. The leader's entry records the batch's *origin*: the node, its start 
 number. The follower therefore recognizes its own batch when it applies the entry, and replies to
 its clients then. Numbers start at 1 in each term and the leader accepts them only in order, so it
 never accepts a batch twice, nor one that was sent to another leader.
+
+The leader ignores a batch that misses its deadline, and begins a new *epoch* for its sender. It then
+accepts nothing of the earlier epochs, so the follower may drop late writes before it sends again.
 """
 
 import struct
@@ -20,7 +23,10 @@ FORWARD_ANSWER: Final = 131
 BEGUN: Final = 1  # its scripts are running: if the leader fails now, they may be the cause
 ENDED: Final = 2  # its scripts have finished
 REFUSED: Final = 3  # nothing was executed; the answer carries the error
+MISSING: Final = 4  # this batch and all later ones must be sent again, in the answer's epoch
+LATE: Final = 5  # likewise, because it has missed its deadline
 
+PROBE: Final = -1  # the deadline of a message that only asks whether its batch has arrived
 
 UNPACED_MAX: Final = 4  # batches in flight, beyond which commands accumulate for a while
 UNANSWERED_MAX: Final = 256  # beyond these, they accumulate until an answer comes
@@ -37,6 +43,8 @@ LOST_WITH_SCRIPT: Final = (
 _HEAD: Final = struct.Struct("<BIQQQQQB")  # kind partition sender recipient term start number ...
 _SPECULATIVE: Final = 1  # flags in the last field of a batch's head
 _HAS_MESSAGES: Final = 2  # their length and the messages precede the payload
+_HAS_DEADLINE: Final = 4  # the epoch and the deadline follow the head
+_DEADLINE: Final = struct.Struct("<Iq")
 _LENGTH: Final = struct.Struct("<I")
 # An entry's origin: node, start count, number, whether the batch continues, length of the results.
 _ORIGIN: Final = struct.Struct("<QQQBI")
@@ -46,6 +54,8 @@ class Forward:
     """A batch forwarded to the leader of `term`; `is_speculative`: see `speculation.py`."""
 
     __slots__ = (
+        "deadline_ms",
+        "epoch",
         "is_speculative",
         "messages",
         "number",
@@ -75,12 +85,14 @@ class Forward:
         self.is_speculative = is_speculative
         self.payload = payload
         self.messages = messages  # see `forwarded_messages.py`
+        self.epoch = 0
+        self.deadline_ms = 0  # by the recipient's monotonic clock; 0: none
 
 
 class ForwardAnswer:
     """The leader's status report for a forwarded batch that is not committed yet."""
 
-    __slots__ = ("error", "number", "recipient", "sender", "start", "status", "term")
+    __slots__ = ("epoch", "error", "number", "recipient", "sender", "start", "status", "term")
 
     def __init__(
         self,
@@ -99,15 +111,21 @@ class ForwardAnswer:
         self.number = number
         self.status = status
         self.error = error
+        self.epoch = 0  # of MISSING and LATE
 
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
     """Encode a message as a list of buffers."""
-    messages = b""
+    messages = deadline = b""
     if isinstance(message, Forward):
         kind, last, body = FORWARD, int(message.is_speculative), message.payload
         if message.messages:
             last, messages = last | _HAS_MESSAGES, message.messages
+        if message.epoch or message.deadline_ms:
+            last |= _HAS_DEADLINE
+            deadline = _DEADLINE.pack(message.epoch, message.deadline_ms)
+    elif message.epoch:
+        kind, last, body = FORWARD_ANSWER, message.status, b"%d" % message.epoch
     else:
         kind, last, body = FORWARD_ANSWER, message.status, message.error
     head: bytes = _HEAD.pack(
@@ -120,6 +138,7 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
         message.number,
         last,
     )
+    head += deadline
     return [head, _LENGTH.pack(len(messages)), messages, body] if messages else [head, body]
 
 
@@ -132,7 +151,14 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
     if end - start < _HEAD.size:
         raise ValueError("a forwarded batch is truncated")
     kind, partition, sender, recipient, term, starts, number, last = _HEAD.unpack_from(data, start)
-    body = data[start + _HEAD.size : end]
+    start += _HEAD.size
+    epoch = deadline_ms = 0
+    if kind == FORWARD and last & _HAS_DEADLINE:
+        if end - start < _DEADLINE.size:
+            raise ValueError("a forwarded batch is truncated")
+        epoch, deadline_ms = _DEADLINE.unpack_from(data, start)
+        start += _DEADLINE.size
+    body = data[start:end]
     if kind == FORWARD:
         messages = b""
         if last & _HAS_MESSAGES:
@@ -141,10 +167,13 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
                 raise ValueError("a forwarded batch is truncated")
             messages, body = body[_LENGTH.size : payload_at], body[payload_at:]
         is_speculative = last & _SPECULATIVE != 0
-        return partition, Forward(
-            sender, recipient, term, starts, number, is_speculative, body, messages
-        )
-    return partition, ForwardAnswer(sender, recipient, term, starts, number, last, body)
+        message = Forward(sender, recipient, term, starts, number, is_speculative, body, messages)
+        message.epoch, message.deadline_ms = epoch, deadline_ms
+        return partition, message
+    answer = ForwardAnswer(sender, recipient, term, starts, number, last, body)
+    if last in (MISSING, LATE):
+        answer.epoch, answer.error = int(body), b""
+    return partition, answer
 
 
 class Origin:
@@ -176,6 +205,15 @@ def commands_of(entry: Entry) -> bytes:
     return entry.payload[_ORIGIN.size + size :]
 
 
+class Sender:
+    """What the leader expects next from one process of a follower."""
+
+    def __init__(self, start: int) -> None:
+        self.start = start
+        self.epoch = 0
+        self.number = 1
+
+
 class ForwardingState:
     """Sequence numbers for write forwarding: batches sent as follower, and accepted as leader.
 
@@ -185,15 +223,15 @@ class ForwardingState:
     def __init__(self, node: int, start: int) -> None:
         self.node = node
         self.start = start
-        self._term = 0
+        self.term = 0
+        self.epoch = 0
         self.sent = 0  # batches sent in that term
         self.unanswered = 0  # of those, the ones still in flight
         # Abandoned batch numbers that the leader may still be waiting for
         self.given_up: list[int] = []
         self.ticks = 0  # since the last answer or retransmission
         self.timeout_ticks = RESENT_AFTER_TICKS
-        # Node → (its start count, last accepted number)
-        self._accepted: dict[int, tuple[int, int]] = {}
+        self._senders: dict[int, Sender] = {}  # by node
         self._refused: dict[tuple[int, int, int], bytes] = {}  # (node, start, number) → error line
 
     @property
@@ -203,16 +241,16 @@ class ForwardingState:
 
     def begin_term(self, term: int) -> None:
         """Restart the numbering at 1 for a new term, but not when a rebuild replays its start."""
-        if term <= self._term:
+        if term <= self.term:
             return
-        self._term = term
-        self.sent = self.unanswered = self.ticks = 0
+        self.term = term
+        self.epoch = self.sent = self.unanswered = self.ticks = 0
         self.given_up = []
         self.timeout_ticks = RESENT_AFTER_TICKS
 
     def begin_leading(self) -> None:
         """Clear the accepted and refused batches when this node becomes leader."""
-        self._accepted.clear()
+        self._senders.clear()
         self._refused.clear()
 
     def next_number(self) -> int:
@@ -234,6 +272,10 @@ class ForwardingState:
 
     def _finish_one(self) -> None:
         self.unanswered -= 1
+        self.reset_timeout()
+
+    def reset_timeout(self) -> None:
+        """Restart the wait for an answer, because the leader has responded."""
         self.ticks = 0
         self.timeout_ticks = RESENT_AFTER_TICKS
 
@@ -248,15 +290,12 @@ class ForwardingState:
         self.timeout_ticks = min(2 * self.timeout_ticks, RESENT_AFTER_TICKS_MAX)
         return True
 
-    def accept(self, message: Forward) -> bool:
-        """Accept a batch if it is the next in its sender's sequence; return whether it was."""
-        start, last = self._accepted.get(message.sender, (0, 0))
-        if message.start > start:
-            start, last = message.start, 0
-        if message.start < start or message.number != last + 1:
-            return False
-        self._accepted[message.sender] = (start, message.number)
-        return True
+    def sender_of(self, message: Forward) -> Sender | None:
+        """Return the state of a batch's sender, or None if that node has restarted since."""
+        sender = self._senders.get(message.sender)
+        if sender is None or message.start > sender.start:
+            sender = self._senders[message.sender] = Sender(message.start)
+        return sender if message.start == sender.start else None
 
     def refuse(self, message: Forward, error: bytes) -> None:
         """Remember a batch's refusal, so that it can be resent if the answer is lost."""

@@ -1,0 +1,191 @@
+"""A write that has waited inside a node does not undo the writes that were acknowledged meanwhile."""
+
+import pytest
+
+from tests.harness.local_replicated import LocalReplicated
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
+from tests.harness.wait import wait_until
+
+SCRIPT = "return redis.call('SET', KEYS[1], 'old')"
+WRITES = {
+    "plain": ["SET plain old"],
+    "exec": ["MULTI", "SELECT 1", "SET other old", "SELECT 0", "SET exec old", "EXEC"],
+    "watched": ["WATCH other", "MULTI", "SET watched old", "EXEC"],
+    "deferred": ["GET other", "HELLO 2", "SET deferred old"],
+    "script": [["EVAL", SCRIPT, "1", "script"]],
+}
+
+
+def is_refusal(reply):
+    return str(reply).startswith("TRYAGAIN") and str(reply).endswith("nothing was changed")
+
+
+def connect(node):
+    client = node.raw_client()
+    assert client.call("PING") == b"PONG"
+    return client
+
+
+def freeze_leader(group):
+    node = group.leader()
+    return node, node.pause, node.resume
+
+
+def freeze_follower(group):
+    node = group.followers()[0]
+    return node, node.pause, node.resume
+
+
+def cut_leader(group):
+    node = group.leader()
+    return node, lambda: group.cut(node), group.heal
+
+
+def lose_forwards(group):
+    node = group.followers()[0]
+    return node, lambda: group.cut(node, inbound=False), group.heal
+
+
+def delay_forwards(group):
+    node, leader = group.followers()[0], group.leader()
+    return node, lambda: group.delay(node, leader, 7), lambda: group.delay(node, leader, 0.001)
+
+
+@pytest.mark.parametrize("closes", [True, False])
+@pytest.mark.parametrize(
+    "fault", [freeze_leader, freeze_follower, cut_leader, lose_forwards, delay_forwards]
+)
+def test_an_abandoned_write_does_not_come_back(fault, closes):
+    with SimulatedReplicatedCluster() as group:
+        node, begin, end = fault(group)
+        other = next(each for each in group.nodes if each is not node)
+        clients = {key: connect(node) for key in WRITES}
+        begin()
+        clients["new"] = node.raw_client()
+        for key, client in clients.items():
+            client.send_all(*WRITES.get(key, ["SET new old"]))
+            group.advance(0.002)
+        group.advance(0.5 if closes else 6)
+        for client in clients.values() if closes else ():
+            client.close()
+        assert other.call("MSET", *[word for key in clients for word in (key, "new")]) == b"OK"
+        end()
+        group.advance(3)
+        assert node.call("SET", "ready", "1") == b"OK"
+        assert other.call("MGET", *clients) == [b"new"] * len(clients)
+        # A node that is cut off cannot learn the outcome, and closes its clients.
+        if not closes and fault in (freeze_leader, freeze_follower):
+            for key, client in clients.items():
+                assert is_refusal(client.replies(len(WRITES.get(key, "1")))[-1]), key
+
+
+@pytest.mark.parametrize("has_script", [False, True])
+def test_a_late_batch_keeps_the_writes_of_the_clients_that_still_wait(has_script):
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        gone, waiting, subscriber = connect(node), connect(node), connect(leader)
+        subscriber.call("SUBSCRIBE", "news")
+        group.delay(node, leader, 0.4)
+        node.pause()  # so that both pipelines share a batch
+        gone.send_all("SELECT 2", "INCR gone", "MULTI", "INCR gone", "EXEC")
+        group.advance(0.002)
+        last = ["EVAL", "return redis.call('INCR', 'n')", "0"] if has_script else "INCR n"
+        waiting.send_all("SELECT 2", "MULTI", "INCR n", "PUBLISH news 1", "EXEC", last)
+        group.advance(0.002)
+        node.resume()
+        group.advance(0.25)
+        gone.close()
+        assert waiting.replies(6)[-2:] == [[1, 1], 2]
+        assert subscriber.reply() == [b"message", b"news", b"1"]
+        for each in group.nodes:
+            assert each.pipeline("SELECT 2", "MGET gone n")[1] == [None, b"2"]
+
+
+def test_a_short_freeze_refuses_nothing_and_a_long_one_only_what_has_waited():
+    with SimulatedReplicatedCluster() as group:
+        node = group.followers()[0]
+        client, idle = connect(node), connect(node)
+        replies = []
+        for seconds in 1, 6:
+            node.pause()
+            client.send("INCR", "n")
+            group.advance(seconds)
+            node.resume()
+            replies.append(client.reply())
+        assert replies[0] == 1 and is_refusal(replies[1])
+        assert client.call("INCR", "n") == 2
+        idle.send("INCR", "n")
+        idle.close()
+        group.advance(0.1)
+        assert client.call("GET", "n") == b"3"
+
+
+def test_a_long_pipeline_that_advances_runs_after_its_client_has_closed():
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        group.delay(node, leader, 0.05)
+        with connect(node) as client:
+            client.send_all(*["WATCH other", "MULTI", "INCR n", "EXEC"] * 10)
+        group.advance(2)
+        assert leader.call("GET", "n") == b"10"
+
+
+def test_a_pause_drops_the_write_of_a_closed_client_and_refuses_no_other():
+    with SimulatedReplicatedCluster() as group:
+        node = group.leader()
+        assert node.call("CLIENT", "PAUSE", "6000", "WRITE") == b"OK"
+        waiting = connect(node)
+        waiting.send("INCR", "n")
+        group.advance(5)
+        with connect(node) as gone:
+            gone.send("INCR", "n")
+            group.advance(0.5)
+        assert waiting.reply() == 1
+        assert node.call("INCR", "n") == 2
+
+
+def test_a_suspended_standalone_server_refuses_nothing():
+    with SimulatedServer() as server:
+        node = server.leader()
+        waiting, gone = connect(node), connect(node)
+        node.pause()
+        waiting.send("INCR", "waiting")
+        gone.send("INCR", "gone")
+        gone.close()
+        server.advance(60)
+        node.resume()
+        assert waiting.reply() == 1
+        assert node.call("GET", "gone") == b"1"
+
+
+@pytest.mark.parametrize("waits_in", ["socket", "link"])
+def test_an_abandoned_flush_spares_later_writes_in_cluster_mode(waits_in):
+    with SimulatedCluster("--cluster-partitions", "4") as cluster:
+        node, other = cluster.nodes[:2]
+        key = cluster.key_led_by(other)
+        with connect(node) as client:
+            node.pause() if waits_in == "socket" else cluster.delay(node, other, 0.45)
+            client.send("FLUSHALL")
+            cluster.advance(0.3)
+        assert other.call("SET", key, "new") == b"OK"
+        node.resume()
+        cluster.advance(0.2)
+        cluster.delay(node, other, 0.001)
+        cluster.advance(1)
+        assert cluster.at_leader(b"GET", key) == b"new"
+
+
+@pytest.mark.system
+def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_path):
+    with LocalReplicated(tmp_path) as group:
+        node, others = group.leader(), group.followers()
+        clients = {"small": connect(node), "large": connect(node)}
+        node.pause()
+        clients["unaccepted"] = node.raw_client()
+        for key, client in clients.items():
+            client.send("SET", key, "old" * (10_000 if key == "large" else 1))
+            client.close()
+        wait_until(lambda: any(each.call("ROLE")[0] == b"master" for each in others))
+        group.resume(node)
+        wait_until(lambda: node.call("SET", "ready", "1") == b"OK")
+        assert node.call("EXISTS", *clients) == 0
