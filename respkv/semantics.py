@@ -64,6 +64,8 @@ PAGES_SEMANTICS: Final = 7  # checkpoints may have subtables, which release 0.4 
 
 # DUMP gives a stream with an item of an ambiguous size short back-lengths, and RDB version 14.
 BACK_LENGTH_SEMANTICS: Final = 8
+# The initial cluster may hold defaults of options, and nodes tell each other who is connected.
+CLIENT_ADVICE_SEMANTICS: Final = 8
 KEY_ORIGIN_SEMANTICS: Final = 8  # a key that an entry removes and writes again keeps its position
 SMALL_SET_PAGE_SEMANTICS: Final = 8  # SSCAN returns a small set as one page
 # Pub/sub messages between nodes are numbered, and nodes acknowledge changes of subscriptions.

@@ -5,7 +5,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from respkv.admin.backup_status import BackupStatus, backup_status
-from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
+from respkv.admin.health import (
+    SECTIONS,
+    Fields,
+    Problem,
+    client_warnings,
+    cluster_problems,
+    failures_tolerated,
+)
 from respkv.admin.operations import operation_lines, repairs_of, split_of
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
 from respkv.cluster.repair.status import RepairStatus
@@ -23,6 +30,7 @@ class ClusterHealth:
     repairs: list[RepairStatus]
     split: dict[str, Any] | None
     operations: list[str]  # those two in words
+    warnings: list[Problem]  # about clients; the cluster is healthy all the same
 
 
 def fetch_infos(
@@ -74,6 +82,7 @@ def collect_health(target: Target) -> ClusterHealth:
         repairs_of(found),
         split_of(found),
         operation_lines(found, addresses),
+        client_warnings(found),
     )
 
 

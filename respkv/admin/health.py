@@ -7,7 +7,12 @@ from collections.abc import Collection
 from typing import Final, TypeAlias
 
 from respkv.admin.formatting import plural
-from respkv.cluster.info_parser import ALARM_PREFIX, parse_info_value
+from respkv.cluster.info_parser import (
+    ALARM_PREFIX,
+    CLIENT_ADVICE_PREFIX,
+    CLIENT_WARNING_PREFIX,
+    parse_info_value,
+)
 
 Fields: TypeAlias = dict[str, str]  # INFO fields by name
 Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
@@ -91,6 +96,17 @@ def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> lis
                 {"what": description, "do": "check the network between them, and their logs"}
             )
     return problems
+
+
+def client_warnings(infos: Collection[Fields]) -> list[Problem]:
+    """Return the nodes' warnings about client libraries, without repeats."""
+    advice = {
+        text: fields[name.replace(CLIENT_WARNING_PREFIX, CLIENT_ADVICE_PREFIX)]
+        for fields in infos
+        for name, text in fields.items()
+        if name.startswith(CLIENT_WARNING_PREFIX)
+    }
+    return [{"what": what, "do": do} for what, do in advice.items()]
 
 
 def failures_tolerated(infos: dict[str, Fields]) -> int | None:

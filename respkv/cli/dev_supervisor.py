@@ -29,6 +29,7 @@ STOP_SECONDS = 10.0
 _HINT_SECONDS = 10.0
 _REQUEST_SECONDS = 2.0
 _POLL_SECONDS = 0.01
+_PLAIN_OPTIONS = ("--initial-report-cluster", "no", "--initial-report-role", "master")
 
 
 class DevNode:
@@ -42,6 +43,7 @@ class DevNode:
         directory: str,
         replicated: bool,
         certificates: DevCertificates | None,
+        is_plain: bool,
     ) -> None:
         self.number = number
         self.port = port
@@ -58,6 +60,7 @@ class DevNode:
             "--dir", os.path.join(directory, f"node-{number}"),
             "--cluster-enabled", "no" if replicated else "yes", "--cluster-peers", peers,
             "--processes", "0",  # overrides RESPKV_PROCESSES
+            *(_PLAIN_OPTIONS if is_plain else ()),
         ]  # fmt: skip
 
     def start(self) -> None:
@@ -187,6 +190,7 @@ class Supervisor:
         http_port: int = 0,
         replicated: bool = False,
         has_tls: bool = False,
+        is_plain: bool = False,
     ) -> None:
         """Prepare the nodes, in replicated mode if `replicated` and otherwise in cluster mode.
 
@@ -201,7 +205,7 @@ class Supervisor:
         certificates = DevCertificates(directory) if has_tls else None
         self._ca_file = certificates.ca_file if certificates else ""
         self._nodes = [
-            DevNode(number, node_port, peers, self._directory, replicated, certificates)
+            DevNode(number, node_port, peers, self._directory, replicated, certificates, is_plain)
             for number, node_port in enumerate(ports, 1)
         ]
         self._replicated = replicated

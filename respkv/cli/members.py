@@ -344,6 +344,8 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     if not problems:
         nodes = plural(len(membership["members"]), "node")
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
+    for warning in health.warnings:
+        show(f"warning: {warning['what']}.\n  {warning['do']}")
     for line in health.operations:
         show(line)
     if health.failures_tolerated is not None and not membership["without_majority"]:
@@ -355,6 +357,7 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         "ok": not problems,
         "critical_zones": critical_zones,
         "problems": problems,
+        "warnings": health.warnings,
         "operations": health.operations,
         "failures_tolerated": health.failures_tolerated,
     }

@@ -26,9 +26,10 @@ from respkv.cluster.signing import Signer
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links
 from respkv.config import Config
+from respkv.config.options import OPTIONS
 from respkv.errors import CommandError
 from respkv.keyspace.slots import PARTITIONS_MAX
-from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS, SPLIT_SEMANTICS
+from respkv.semantics import CLIENT_ADVICE_SEMANTICS, DEFAULT_SEMANTICS, SEMANTICS, SPLIT_SEMANTICS
 
 PARTITIONS_PER_NODE: Final = 2  # more would divide the same writes into more log entries
 
@@ -336,7 +337,15 @@ class Bootstrapper:
             databases,
             version,
             bool(configured),
+            defaults=self._defaults() if databases and semantics >= CLIENT_ADVICE_SEMANTICS else {},
         )
+
+    def _defaults(self) -> dict[str, str]:
+        """Return the defaults that the `initial-` options give a new replicated deployment."""
+        given = {
+            name: self._config[f"initial-{name}"] for name in ("report-cluster", "report-role")
+        }
+        return {name: value for name, value in given.items() if value != OPTIONS[name].default}
 
     # --- replies -----------------------------------------------------------------------------
 

@@ -3,6 +3,8 @@
 from typing import Any, Final
 
 ALARM_PREFIX: Final = "alarm_"  # of the INFO field that holds an alarm's message
+CLIENT_WARNING_PREFIX: Final = "client_warning_"  # likewise: how a client library will fail
+CLIENT_ADVICE_PREFIX: Final = "client_advice_"  # the next step for that warning
 
 
 def parse_info(info: str) -> dict[str, str]:

@@ -58,6 +58,7 @@ class InitialCluster:
     highest version that all members supported at bootstrap; the version in use may be higher by
     now. `is_count_set` tells that `cluster-partitions` was set; releases before 0.4.0 omit it.
     `was_standalone` is true if `respkv cluster grow` made it; releases before 0.5.0 omit that.
+    `defaults` replaces the built-in defaults of some options, by name; it needs semantics 8.
     """
 
     def __init__(
@@ -71,6 +72,7 @@ class InitialCluster:
         placement_version: int = RING_PLACEMENT,
         is_count_set: bool = False,
         was_standalone: bool = False,
+        defaults: dict[str, str] | None = None,
     ) -> None:
         self.cluster_id = cluster_id
         self.partitions = partitions
@@ -81,6 +83,7 @@ class InitialCluster:
         self.placement_version = placement_version
         self.is_count_set = is_count_set
         self.was_standalone = was_standalone
+        self.defaults = defaults or {}
         self._placement: tuple[list[tuple[int, ...]], list[int]] | None = None
 
     def encode(self) -> bytes:
@@ -100,6 +103,8 @@ class InitialCluster:
             fields |= {"placement": self.placement_version, "count_set": self.is_count_set}
         if self.was_standalone:
             fields["was_standalone"] = True
+        if self.defaults:
+            fields["defaults"] = self.defaults
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
@@ -124,6 +129,7 @@ class InitialCluster:
                 fields.get("placement", RING_PLACEMENT),
                 fields.get("count_set", False),
                 fields.get("was_standalone", False),
+                fields.get("defaults"),
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"invalid initial cluster: {error}") from None

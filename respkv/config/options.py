@@ -618,6 +618,22 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "initial-report-cluster",
+        "auto",
+        parsers.one_of("auto", "no", "slots", "nodes"),
+        False,
+        "default of report-cluster that a new deployment stores at bootstrap; an existing one "
+        "ignores it",
+    ),
+    Option(
+        "initial-report-role",
+        "actual",
+        parsers.one_of("actual", "master"),
+        False,
+        "default of report-role that a new deployment stores at bootstrap; an existing one "
+        "ignores it",
+    ),
+    Option(
         "sentinel-port",
         "0",
         parsers.number(0, 65535),

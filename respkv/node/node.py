@@ -28,6 +28,7 @@ from respkv.node.acl.conditional import ConditionalCommands
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
+from respkv.node.clients.library_warnings import LibraryWarnings
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.script_calls import ScriptCalls
 from respkv.node.clients.session import Session
@@ -134,6 +135,9 @@ class Node:
         self._closing_when_answered: dict[int, Session] = {}  # by client id
         self.loop = loop
         self.alarms = Alarms()
+        self.library_warnings = LibraryWarnings(
+            config, self.clients, runtime.monotonic_ms, self._call_peers
+        )
         self.readiness = Readiness(self.alarms, self._indexing_progress)
         self.fault_hook = FaultHook()
         self.pubsub = PubSub(lambda: self.mode)

@@ -57,6 +57,7 @@ class SharedSettings:
         self._on_changed = on_changed
         self._earlier: dict[str, str] = {}  # digests of the values that were configured before
         self._rewritten: dict[str, str] = {}  # digests of the values that CONFIG REWRITE is saving
+        self._defaults: dict[str, str] = {}  # those that the deployment was bootstrapped with
         self._is_loaded = False
         self._is_persisted = True
 
@@ -189,6 +190,8 @@ class SharedSettings:
                 logger.warning("ignoring the shared value of %s: %s", name, error)
             if name != PASSWORD and config.unredacted_text(name) != before:
                 source = "as configured" if shared is None else "as set for all nodes"
+                if shared is None and name in self._defaults and name not in config.configured:
+                    source = "as chosen at bootstrap"
                 logger.info("%s is now '%s', %s", name, config.text(name), source)
         for warning in config.pop_warnings():
             logger.warning("CONFIG SET: %s", warning)
@@ -211,7 +214,12 @@ class SharedSettings:
         self._config.shared_password = hashed
 
     def _configured(self, name: str) -> str:
-        return self._config.configured.get(name, OPTIONS[name].default)
+        return self._config.configured.get(name, self._defaults.get(name, OPTIONS[name].default))
+
+    def use_defaults(self, defaults: dict[str, str]) -> None:
+        """Replace the built-in defaults of some options with the deployment's own."""
+        self._defaults = defaults
+        self.apply(list(defaults))
 
     # --- making changes ----------------------------------------------------------------------
 

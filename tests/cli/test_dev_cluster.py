@@ -112,6 +112,14 @@ def test_kill_leader_with_no_restart_leaves_node_1_down_and_names_another_port()
         assert redis_cli(cluster.port, "GET", key) == "100\n"
 
 
+def test_plain_nodes_are_masters_and_no_cluster() -> None:
+    with DevCluster("--ephemeral", "--replicated", "--plain") as cluster:
+        for port in range(cluster.port, cluster.port + 3):
+            assert "role:master" in redis_cli(port, "INFO", "replication")
+            assert "support disabled" in redis_cli(port, "CLUSTER", "SLOTS")
+    assert "add --replicated" in refusal("--ephemeral", "--plain")
+
+
 def test_both_flags_select_replicated_mode(tmp_path: Path) -> None:
     port = free_ports(3)
     for count, flag in enumerate(("--one-server", "--replicated"), 1):

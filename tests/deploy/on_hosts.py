@@ -85,13 +85,13 @@ def _leader(deployment: Deployment) -> Host:
         for node in deployment.nodes:
             with deployment.client_of(node) as client:
                 try:
-                    fields = client.info("respkv", "replication")
+                    fields = client.info("respkv", "partitions")
                 except ERRORS:
                     fields = {}
             if not fields.get("ready"):
                 time.sleep(_POLL_SECONDS)
                 return False
-            if fields["role"] == "master":
+            if fields["partition0"]["role"] == "leader":
                 leaders.append(node)
         return len(leaders) == 1
 

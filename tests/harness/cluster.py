@@ -307,14 +307,17 @@ class ReplicatedCluster(Cluster[NodeType]):
         for node in self.running():
             try:
                 fields = parse_info(
-                    node.call("INFO", "replication", "persistence", seconds=1).decode()
+                    node.call(
+                        "INFO", "replication", "persistence", "partitions", seconds=1
+                    ).decode()
                 )
             except (OSError, AttributeError):
                 return 0
             if fields["loading"] == "1":
                 return 0
             if fields["role"] == "master":
-                seen.add(node.port)
+                if "role=follower" not in fields.get("partition0", ""):  # see `report-role`
+                    seen.add(node.port)
             else:
                 seen.add(int(fields["master_port"]) * (fields["master_link_status"] == "up"))
         return seen.pop() if len(seen) == 1 else 0

@@ -176,6 +176,7 @@ def test_replicated_mode_starts_and_scales_as_the_manual_says(operator: Operator
     operator.expect_nodes(3)
     operator.follow("scaling.md", "Add a node", omit="--cluster-enabled yes")
     operator.run("redis-cli -h 10.0.0.4 GET greeting # hello")
+    assert "role:master" in operator.run("redis-cli -h 10.0.0.4 INFO replication")
     operator.follow("scaling.md", "Remove a node")
     operator.expect_nodes(3)
 

@@ -12,6 +12,10 @@ replicas: 3
 config:
   maxmemory: 768mb # of all data, also on disk. Only large values must fit in memory: see docs/sizing.md
   maxmemory-policy: noeviction
+  # Set these for a new deployment in replicated mode, so that each node looks like a plain Redis
+  # server. They are no defaults because images before 0.6.0 lack them.
+  # initial-report-cluster: "no"
+  # initial-report-role: master
 
 # A CPU limit would pause the node, which can cause elections. Unless config sets cache-memory, the
 # cache gets three eighths of the memory limit.

@@ -46,6 +46,7 @@ from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
+from respkv.node.clients.library_warnings import ABSENT_CLIENTS
 from respkv.node.clients.session import Session
 from respkv.node.cluster.acl_sync import AclSync
 from respkv.node.cluster.bootstrap import run_bootstrap
@@ -86,7 +87,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.scripts.engine import engine
-from respkv.semantics import SETTINGS_SEMANTICS, SPLIT_SEMANTICS
+from respkv.semantics import CLIENT_ADVICE_SEMANTICS, SETTINGS_SEMANTICS, SPLIT_SEMANTICS
 from respkv.steps import Steps, Waits
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
@@ -221,6 +222,7 @@ class ClusterCoordinator:
                 # The preferred leader knows which node leads.
                 view.set_leader(partition, view.preferred[partition], 0)
         self._set_view(view)
+        self.node.settings.use_defaults(initial_cluster.defaults)
         self._witnesses = Witnesses(self.partitions.snapshot_managers, self.membership)
         self._guard = RollbackGuard(
             self.node, self.membership, self.partitions, self._fs, self._directory, self._announce
@@ -543,6 +545,7 @@ class ClusterCoordinator:
         partitions.start()
         self.leadership_transfer = LeadershipTransfer(partitions, node.runtime)
         calls = partitions.node_calls
+        calls.handlers[ABSENT_CLIENTS] = node.library_warnings.handle_request
         has_joined = self.view.own_number > len(self.member_list.initial_cluster.members)
         self._acl_sync = AclSync(node, self.view, calls, has_joined)
         self._settings_sync = SettingsSync(node, partitions, self._announce)
@@ -591,6 +594,8 @@ class ClusterCoordinator:
             self._broadcaster.tick()
             self._failover.tick()
             self.sharding.counts.tick()
+            peers_answer = self.view.semantics >= CLIENT_ADVICE_SEMANTICS
+            self.node.library_warnings.tick(self.reachable_peers, peers_answer)
             check_min_replicas(self.node)
             if not self.topology.on_every_node:
                 self.enter_cluster_mode()

@@ -60,6 +60,7 @@ def client_setinfo(session: Connection, argv: Argv) -> Reply:
     attribute = argv[2].lower()
     if attribute == b"lib-name":
         session.library = checked_name(argv[3], b"lib-name")
+        session.node.library_warnings.record_library(session)
     elif attribute == b"lib-ver":
         session.library_version = checked_name(argv[3], b"lib-ver")
     else:

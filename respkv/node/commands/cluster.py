@@ -76,6 +76,8 @@ def _map_for(session: Connection) -> ClusterService:
     router = session.node.router
     if isinstance(router, ClusterRouter) and isinstance(session, Connection):  # not a script
         router.record_slot_map(session)
+    elif isinstance(session, Connection):
+        session.node.library_warnings.record_slot_map(session)
     return cluster
 
 

@@ -346,6 +346,7 @@ def _respkv(node: Node) -> Fields:
         **node.readiness.info_fields(node.loading),
         **node.mode.readiness_fields(),
         **node.alarms.info_fields(),
+        **node.library_warnings.info_fields(),
         **{
             f"follower_{found.node}": f"partitions={found.partitions},"
             f"lag_entries={found.lag_entries},lag_seconds={found.lag_seconds}"

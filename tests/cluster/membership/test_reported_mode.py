@@ -46,13 +46,48 @@ def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
         for node in cluster.nodes:
             node.kill()
         cluster.start(*cluster.nodes)
-        joined = cluster.start_joining_node()
-        cluster.advance(2)
-        cluster.nodes[0].call("RESPKV.MEMBERS", "ADD", joined)
-        wait_until(lambda: cluster.nodes[-1].machine.booted)
-        cluster.advance(2)
+        add_node(cluster)
         assert {node.machine.member.view.semantics > 6 for node in cluster.nodes} == {True}
         assert set(map(is_taken_for_a_cluster, cluster.nodes)) == expected
+
+
+def reported(cluster) -> set[tuple[bool, bytes]]:
+    return {(is_taken_for_a_cluster(node), node.call("ROLE")[0]) for node in cluster.nodes}
+
+
+def restart_with(cluster, options: dict[str, str]) -> None:
+    for node in cluster.nodes:
+        node.kill()
+        node.machine.options = node.machine.options | options
+    cluster.start(*cluster.nodes)
+
+
+def add_node(cluster) -> None:
+    joined = cluster.start_joining_node()
+    cluster.advance(2)
+    cluster.nodes[0].call("RESPKV.MEMBERS", "ADD", joined)
+    wait_until(lambda: cluster.nodes[-1].machine.booted)
+    cluster.advance(2)
+
+
+def test_initial_options_become_the_defaults_of_a_new_deployment() -> None:
+    options = "--initial-report-cluster", "no", "--initial-report-role", "master"
+    with SimulatedReplicatedCluster(*options) as cluster:
+        assert reported(cluster) == {(False, b"master")}
+        restart_with(cluster, {"initial-report-cluster": "auto", "initial-report-role": "actual"})
+        add_node(cluster)
+        assert reported(cluster) == {(False, b"master")}
+        cluster.nodes[0].call("CONFIG", "SET", "report-cluster", "slots")
+        restart_with(cluster, {"report-role": "actual"})
+        assert reported(cluster) == {(True, b"master"), (True, b"slave")}
+
+
+def test_initial_options_change_neither_an_existing_deployment_nor_its_new_node() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        restart_with(cluster, {"initial-report-cluster": "no", "initial-report-role": "master"})
+        add_node(cluster)
+        assert reported(cluster) == {(True, b"master"), (True, b"slave")}
+        assert cluster.nodes[-1].call("ROLE")[0] == b"slave"
 
 
 @pytest.mark.system

@@ -178,6 +178,8 @@ class SentinelSession:
             raise NotForSubscribers(quoted(shown[:128]))
         match name:
             case b"SENTINEL":
+                host = remote_address(self._transport)[0]
+                self._node.library_warnings.record_sentinel_request(host)
                 return answer_sentinel(self._node, argv, self._endpoint, self._check_failover)
             case b"AUTH" if len(argv) > 3:
                 raise BadSyntax()
