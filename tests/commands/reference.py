@@ -283,8 +283,13 @@ def _with_other_options(keyspace: Keyspace) -> Keyspace:
     return keyspace
 
 
+_NEEDS_SHLEX = re.compile(r"""['"\\\v\f]""")
+
+
 def split(line: str) -> Argv:
     r"""Split a line in shell quoting into arguments; \xNN is a byte."""
+    if not _NEEDS_SHLEX.search(line):  # shlex reads one character at a time
+        return line.encode("latin-1").split()
     return [
         part.encode("latin-1").decode("unicode_escape").encode("latin-1")
         for part in shlex.split(line.replace("\\x", "\\\\x"))

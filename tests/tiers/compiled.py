@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import zipfile
+from importlib import import_module
 from pathlib import Path
 
 from respkv.compiled import LIBRARY, use_source
@@ -29,6 +30,9 @@ def libraries() -> list[Path]:
 def import_source() -> None:
     """Have this process import the source, and refuse a library that would hide a later edit."""
     use_source()
+    # In source, `i64` is a wrapper of `int` that takes 2 to 4% of the tests' time.
+    for name in ("respkv.storage.word_array", "respkv.keyspace.cache.miss_sample"):
+        vars(import_module(name))["i64"] = int
     for library in libraries():
         if max(path.stat().st_mtime for path in PACKAGE.rglob("*.py")) > library.stat().st_mtime:
             raise SystemExit(

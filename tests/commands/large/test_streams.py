@@ -1,6 +1,7 @@
 """Incremental reads of a long stream give a point-in-time result under concurrent writes."""
 
 import contextlib
+from functools import cache
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -34,7 +35,7 @@ class Database:
         return resolve(argv).handler(self.keyspace, argv)
 
 
-DATABASE = Database()
+shared_database = cache(Database)  # not built at import, which every worker and tier does
 WRITES = [
     b"XADD s 9000000-1 f new",
     b"XADD s * g new h new",
@@ -63,7 +64,7 @@ READS = [
 def test_entries_are_from_one_point_in_time(
     line: bytes, writes: dict[int, bytes], resp: int
 ) -> None:
-    database = DATABASE
+    database = shared_database()
     database.call(b"COPY kept s REPLACE")
     expected = encode(database.call(line), resp)
     assert b"new" not in expected
