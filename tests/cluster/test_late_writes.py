@@ -112,7 +112,8 @@ def test_a_short_freeze_refuses_nothing_and_a_long_one_only_what_has_waited():
             group.advance(seconds)
             node.resume()
             replies.append(client.reply())
-        assert replies[0] == 1 and is_refusal(replies[1])
+        assert replies[0] == 1
+        assert is_refusal(replies[1])
         assert client.call("INCR", "n") == 2
         idle.send("INCR", "n")
         idle.close()
