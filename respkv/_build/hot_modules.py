@@ -50,10 +50,11 @@ MODULES = {
     "network/tls/": ("transport",),
     "node/": ("node", "script_control"),
     "node/acl/": ("conditional",),
+    "node/admission/": ("queue",),
     "node/clients/": ("internal_client", "session", "wait"),
     "node/commands/": ("connection",),
     "node/frontend/": (
-        *("connection", "dispatch", "held_messages", "lookahead", "multi"),
+        *("admission", "connection", "dispatch", "held_messages", "lookahead", "multi"),
         *("once", "once_pipeline", "prefetch", "streamed_output"),
     ),
     "node/multiraft/": ("partitions",),

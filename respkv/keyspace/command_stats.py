@@ -82,10 +82,8 @@ class CommandStats:
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
         self.spent: dict[str, CommandTimes] = {}
-        self.waits = {
-            "read": CommandTimes(),
-            "write": CommandTimes(),
-        }  # time since arrival, spent waiting for the disk or other nodes
+        # Reads and writes wait for the disk or other nodes, and writers before that for admission.
+        self.waits = {kind: CommandTimes() for kind in ("read", "write", "admission")}
 
     def report_slow_calls(
         self, seconds: float, report: Callable[[Any, list[bytes], float, object], None]
@@ -188,7 +186,7 @@ class CommandStats:
         self._by_handler.clear()
         self._by_spelling.clear()
         self._calls, self.rejected, self.failed, self.spent = {}, {}, {}, {}
-        self.waits = {"read": CommandTimes(), "write": CommandTimes()}
+        self.waits = {kind: CommandTimes() for kind in self.waits}
 
     def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:
         spent = self._by_handler.get(handler)

@@ -353,6 +353,8 @@ class LifeCycle:
             node.snapshot_managers()[0].tick()
         self._apply_watch.tick()
         node.users.tick()
+        if not node.loading:
+            node.admission.tick()
         take_sample(node)
         if not self._is_freeing:
             runtime.run_waits(self._freeing())

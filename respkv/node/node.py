@@ -25,6 +25,7 @@ from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
 from respkv.node.acl.conditional import ConditionalCommands
+from respkv.node.admission.queue import AdmissionQueue
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
@@ -203,6 +204,10 @@ class Node:
         self.long_replies = StreamedReplyScheduler(runtime)
         self.memory_limit = memory_limit
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
+        self.admission = AdmissionQueue(
+            runtime, self.replicas, self.memory, self.command_stats, self._is_paused
+        )
+        runtime.on_behind = self.admission.note_behind
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
         self.checkpoints = CheckpointScheduler(config, runtime, self.snapshot_managers)
         runtime.notifier = Notifier(
@@ -250,6 +255,14 @@ class Node:
             self.mode.end_turn()
         if self.memory.limit_bytes:
             self.memory.end_turn()
+            if self.memory.is_behind:
+                self.admission.activate()
+        self.admission.burst_bytes = 0
+        if self.admission.is_active:
+            self.admission.advance()
+
+    def _is_paused(self) -> bool:
+        return any([pause.active for pause in self.pauses])
 
     def _reachable_peers(self) -> list[int]:
         return self.mode.reachable_peers()
@@ -330,6 +343,7 @@ class Node:
         self.pubsub.forget(client)
         for pause in self.pauses:
             pause.forget(client)
+        self.admission.forget(client)
         self.monitors.forget(client)
         self.replication_waits.forget(client)
         self._closing_when_answered.pop(client.id, None)
@@ -344,7 +358,7 @@ class Node:
         self.guarded = (
             self.loading
             or self.users.acl_unverified
-            or any([pause.active for pause in self.pauses])
+            or self._is_paused()
             or self.throttles_indexed
             or len(self.monitors) > 0
         )
@@ -562,6 +576,7 @@ class Node:
         """Reset the counters, for CONFIG RESETSTAT."""
         self.alarms.acknowledge()
         self.command_stats.reset()
+        self.admission.abandoned = 0
         self.stats = NodeStats(self.stats.unknown_outcomes)
         self.scripts.evicted = 0
         for hour in self.environment.cross_slot:

@@ -54,6 +54,7 @@ class Batch:
         self.payload_bytes = 0
         self.since = 0.0  # arrival of the first item, by the clock of `CommandStats`
         self.began_ms = 0  # likewise, by `Runtime.awake_ms`
+        self.began_work_ms = 0  # likewise, by `Runtime.clients_work_ms`
         self.earlier_waits: dict[Client, int] | None = None  # of writes that joined it delayed
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
         self.payload_db = 0  # the database selected at the end of the payload; -1: unknown
@@ -98,6 +99,7 @@ class Batch:
         """Return an empty batch for some of this one's items."""
         part = Batch(self.serial, QUEUED)
         part.began_ms, part.earlier_waits = self.began_ms, self.earlier_waits
+        part.began_work_ms = self.began_work_ms
         return part
 
     def mark_proposed(self, term: int, index: int) -> None:

@@ -3,7 +3,7 @@
 After each turn the guard compares estimated memory use with the limit. The estimate covers the data
 (`keyspace/types/memory_estimate.py`) and the commands waiting to be applied. Above the limit,
 leaders log evictions in rounds. Commands that may need memory are refused if no key can be evicted,
-or if the data grows faster than eviction shrinks it. One turn's commands may therefore exceed the
+and wait for admission if eviction is behind. One turn's commands may therefore exceed the
 limit. Only the leader's memory counts: followers apply whatever it has logged.
 
 A cluster node also has replicas of partitions that other nodes lead. Each leader evicts its share
@@ -37,9 +37,10 @@ from respkv.replica.replica import Replica
 from respkv.storage.damage import RecordDamaged
 
 EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a few milliseconds
-EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
+EXCESS_MAX: Final = 8  # writers wait above limit + limit / 8, or + EXCESS_BYTES if more
 EXCESS_BYTES: Final = 4 << 20
 OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for this long
+STUCK_MS: Final = 3_000  # writers wait only so long for an eviction that does not come
 LIMIT_BYTES_PER_UNPACKED: Final = 128 << 10  # leaves small unpacked values 1 to 8 % of the limit
 FEED_SHARE_MIN: Final = 16  # the change feed may always use limit / 16
 
@@ -79,6 +80,8 @@ class MemoryGuard:
         self.policy = NO_EVICTION
         self.samples = 5
         self.refusal = b""  # the error line while commands that may need memory are refused
+        self.is_behind = False  # eviction works, but is far from the limit
+        self._evicted_bytes = self._progress_ms = 0
         self._is_above_limit = False
         self._new_keys_refusal = b""
         self._allows_updates = False
@@ -112,6 +115,7 @@ class MemoryGuard:
     def end_turn(self) -> None:
         """Decide whether to refuse growth during the next turn, and start evictions."""
         excess = self.used_bytes() - self.limit_bytes if self.limit_bytes else 0
+        was_lagging, self.is_behind = self.is_behind or self._is_above_limit, False
         earlier_surplus, self.unpacked_surplus = self.unpacked_surplus, 0
         if excess > 0 and self._pack_surplus():
             excess = self.used_bytes() - self.limit_bytes
@@ -134,9 +138,25 @@ class MemoryGuard:
             if has_victims(replica.keyspace, self.policy)
         ]
         excess_max = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
-        self._refuse(not shrinking or excess > excess_max)
+        is_lagging = not shrinking or excess > excess_max
+        # The commands in flight count as used memory, and may bring keys that can be evicted.
+        pending_bytes = 0 if shrinking else sum([each.pending_bytes for each in self._replicas()])
+        is_hopeless = not shrinking and excess > pending_bytes
+        self._refuse(is_lagging and (self._is_stuck(shrinking, was_lagging) or is_hopeless))
+        self.is_behind = is_lagging and not self._is_above_limit
         with suppress(RecordDamaged):  # its replica steps down
             self._evict(shrinking, excess)
+
+    def _is_stuck(self, replicas: list[Replica], was_lagging: bool) -> bool:
+        now_ms = self._clock.monotonic_ms()
+        evicted_bytes = sum([each.keyspace.local.evicted_bytes for each in replicas])
+        if (
+            not (was_lagging and replicas)
+            or evicted_bytes != self._evicted_bytes
+            or any([self._is_evicting(each) or each.keyspace.node.is_paused for each in replicas])
+        ):
+            self._evicted_bytes, self._progress_ms = evicted_bytes, now_ms
+        return now_ms - self._progress_ms > STUCK_MS
 
     def _trim_feeds(self, excess: int) -> int:
         """Trim the default change feeds led here; return the bytes of all default feeds."""

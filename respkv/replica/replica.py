@@ -85,6 +85,7 @@ class Replica(ProposalPath):
         self.initial_databases = len(self.keyspace.databases)  # before the first entry of the log
         self._time_slice = TimeSlice(runtime, REPLAY_SLICE_MS)
         self._persist_divergence: Callable[[], None] = lambda: None
+        self._own_applied: Batch | None = None  # the first of this node's in the time slice
         self._was_damaged = False
         self._probed_index = 0  # the entries up to here need no further probe
         self._delayed: list[Message] = []  # by a running script
@@ -531,7 +532,11 @@ class Replica(ProposalPath):
         try:
             self._apply_for_one_turn()
         finally:
-            self.replay_ms += self._time_slice.used_ms()
+            work_ms = self._time_slice.used_ms()
+            self.replay_ms += work_ms
+            if self._own_applied is not None:  # the other entries of a slice take little time
+                self.count_work(self._own_applied, work_ms)
+                self._own_applied = None
 
     def _apply_for_one_turn(self) -> None:
         first_index, watchdog_factor = self.applied_index, 1
@@ -656,6 +661,8 @@ class Replica(ProposalPath):
         self._executor.items_begun = 0
         if batch is not None:
             self.runtime.sent_messages = batch.sent_messages
+            if self._own_applied is None and batch.origin is None:
+                self._own_applied = batch
             if replay is not None and replay.transactions is not None:
                 drop_aborted(batch, replay.transactions)
         try:

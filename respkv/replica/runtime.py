@@ -47,6 +47,9 @@ class Runtime(Clock):
     peer_clocks: PeerClocks
     awake_ms: int = 0  # a recent `monotonic_ms`; it precedes any stall that is not noticed yet
     late_ms: int = LATE_MS  # or more, if the options let a failover take longer
+    clients_work_ms: int = 0  # the time that the batches of this node's clients have taken to run
+    behind_ms: int = 1 << 30  # `on_behind` is called if a batch waits for more of that than this
+    on_behind: Callable[[], None]
     send_messages: Callable[[], None]  # flushes the messages to peers
     inputs: int = 0  # counts the arrivals of requests from the node's clients
     has_readers: bool = False  # this turn has clients that need not wait for its sync

@@ -44,6 +44,7 @@ class OneVoter(Clock):
 
     inputs, has_quick_syncs, send_broadcasts = 0, True, None  # see `Runtime`
     awake_ms, late_ms = 0, 1 << 60
+    clients_work_ms, behind_ms = 0, 1 << 60
     export_in_child = None  # see `CheckpointHooks`
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:

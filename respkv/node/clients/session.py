@@ -184,6 +184,10 @@ class Session(Client):
         """Run the suspended requests, until one of them suspends the connection again."""
         raise NotImplementedError
 
+    def admit(self, waited_ms: int) -> None:
+        """Run the requests that wait in the admission queue; `waited_ms` counts as their delay."""
+        raise NotImplementedError
+
     def end_prefetch(self) -> None:
         """Run the requests that wait for cold records, if there are any."""
 

@@ -14,6 +14,7 @@ from respkv.network.addresses import is_loopback_client, keep_alive, local_addre
 from respkv.network.socket_state import socket_state
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
+from respkv.node.frontend.admission import awaits_admission
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
 from respkv.node.frontend.prefetch import probe_requests
@@ -49,6 +50,8 @@ UNANSWERED_BYTES_MAX: Final = 4 << 20
 ANSWERS: Final = "answers"
 BACKLOG: Final = "backlog"
 RECORDS: Final = "records"  # there is a backlog behind requests that wait for the device
+ADMISSION: Final = "admission"  # likewise, behind requests that wait in the admission queue
+BURST_BYTES_MIN: Final = 512  # shorter input takes about as long to read as to run
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
 # A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
@@ -82,9 +85,10 @@ class Connection(Dispatcher):
         self._state = RUNNING
         self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
         self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
-        self._read_pause_reasons: set[str] = set()  # of ANSWERS, BACKLOG and RECORDS
+        self._read_pause_reasons: set[str] = set()
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
+        self._awaits_admission = False  # `_waiting` is in the admission queue
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._is_lost = False  # the socket is closed; requests that had arrived may still run
         self._is_released = False  # the node has forgotten the client
@@ -158,6 +162,13 @@ class Connection(Dispatcher):
         self._check_input()
         if self._prefetching is not None:
             self._pause_reading(RECORDS)
+        elif self._awaits_admission and not self.closing:
+            self._note_queued_input()
+
+    def _note_queued_input(self) -> None:
+        self.node.admission.note_input(self)
+        if self._backlog.size > CHUNK_BYTES:
+            self._pause_reading(ADMISSION)
 
     def _check_input(self) -> None:
         """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
@@ -184,6 +195,8 @@ class Connection(Dispatcher):
         while runs:
             if self.multi.assumed is not None and self._waiting is None:
                 self.multi.await_assumed(self)
+            if node.admission.is_active and self.authenticated and self._waiting is None:
+                self._ask_admission(runs)
             if runtime.storage.budget.is_partial and self.authenticated and self._waiting is None:
                 self._prefetch(runs)
             if self._waiting is not None:
@@ -192,6 +205,8 @@ class Connection(Dispatcher):
                 self._dispatch_all(runs)
             else:
                 self.dispatch(runs[0][0], runs[0][1])
+            if len(data) >= BURST_BYTES_MIN and not node.router.is_idle(self):
+                node.admission.note_burst(min(len(data), CHUNK_BYTES))
             # Only the first run can have begun in earlier data.
             if len(data) + len(runs[0][1]) >= node.large_request_bytes:
                 self.record_large_requests(runs)
@@ -203,7 +218,11 @@ class Connection(Dispatcher):
         elif parser.buffered_bytes:
             self._check_input()
         self._unanswered_bytes += len(data)
-        if self._unanswered_bytes > UNANSWERED_BYTES_MAX and self._prefetching is None:
+        if (
+            self._unanswered_bytes > UNANSWERED_BYTES_MAX
+            and self._prefetching is None
+            and not self._awaits_admission
+        ):
             self._apply_backpressure()
         runtime.current_client = None
         if not self.replies:
@@ -254,6 +273,26 @@ class Connection(Dispatcher):
             if self.node.router is not self.node.replica:  # `cluster shard` has closed the client
                 self.held = []
             self.node.replica.release_barrier(self)
+
+    def _ask_admission(self, runs: list[Run]) -> None:
+        self._awaits_admission = awaits_admission(self.node, self, runs)
+        if self._awaits_admission:
+            self.wait()
+            if self._backlog.size:
+                self._note_queued_input()
+
+    def admit(self, waited_ms: int) -> None:
+        self._awaits_admission = False
+        if waited_ms:
+            self._note_delay(waited_ms, False)
+        if self.node.runtime.storage.budget.is_partial and self._waiting and not self.poll_closed():
+            self._prefetch(self._waiting)
+        if self._prefetching is None:
+            self.resume()
+            if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
+                self._apply_backpressure()
+        if ADMISSION in self._read_pause_reasons:
+            self._resume_reading(ADMISSION)
 
     def _prefetch(self, runs: list[Run]) -> None:
         """Suspend the connection if these requests would read cold records."""
@@ -343,6 +382,8 @@ class Connection(Dispatcher):
         self._check_answered()
 
     def resume(self) -> None:
+        if self._awaits_admission:
+            return  # only `admit` ends that wait
         deferred_ms = self._end_wait() if self._deferred_ms else 0
         waiting, self._waiting = self._waiting, None
         self._state = RUNNING
@@ -392,6 +433,8 @@ class Connection(Dispatcher):
 
     def eof_received(self) -> bool:
         """Handle a half-close. Return True to stay open until all requests are answered."""
+        if self._awaits_admission and self.id in self.node.clients:
+            self.node.admission.client_closed(self)
         self.send_replies()
         self.node.end_blocking(self)
         if self._has_requests_left():
@@ -422,8 +465,9 @@ class Connection(Dispatcher):
         if self.closing or not (self._has_input() and self._has_requests_left()):
             self._release()
             return
-        self.eof_received()
-        if self._state == STREAMING:
+        if not self.eof_received():
+            self._release()
+        elif self._state == STREAMING:
             self.node.call_soon(self._resume_after_long)
 
     def _close_transport(self) -> None:

@@ -469,7 +469,7 @@ class Dispatcher(Session):
                 self._run_in_order(command, argv)
             else:
                 self._wait_until_answered(command, argv)
-        elif self.waited_ms and name in INDIRECT_WRITES and self._is_late():
+        elif (self.waited_ms or self.has_given_up) and name in INDIRECT_WRITES and self._is_late():
             node.router.answer(self, CommandError(TOO_LATE))
         elif name == b"WATCH":
             self.multi.watch(self, argv)

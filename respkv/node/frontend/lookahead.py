@@ -115,6 +115,26 @@ def written_slots(runs: list[Run]) -> list[int]:
     return slots
 
 
+def first_write(client: Session, runs: list[Run]) -> Argv | None:
+    """Return the first write that these requests would submit, if any. Queued ones need an EXEC."""
+    transaction = client.transaction
+    is_queued = transaction is not None
+    queued = transaction.commands[0][1] if transaction and transaction.writes else None
+    for argvs, _ in runs:
+        command = _command_of(argvs[0])
+        if command is None:
+            continue
+        if command.name in (b"MULTI", b"EXEC") or (is_queued and command is _ONCE):
+            if queued is not None:
+                return queued
+            is_queued = command.name == b"MULTI"
+        elif not command.flags & CONNECTION and _writes(command, argvs):
+            if not is_queued:
+                return argvs[0]
+            queued = queued or argvs[0]
+    return None
+
+
 def needs_confirmed_acl(client: Session, prepared: PreparedPermissions, runs: list[Run]) -> bool:
     """Return whether one of a restricted user's requests cannot be a conditional command."""
     for argvs, _ in runs:

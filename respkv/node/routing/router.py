@@ -528,6 +528,7 @@ class ClusterRouter:
             )
         source.principal = connection.principal
         source.waited_ms = connection.waited_ms
+        source.has_given_up |= connection.has_given_up
         return source
 
     def _expecting(

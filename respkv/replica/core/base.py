@@ -63,6 +63,7 @@ class ReplicaBase(LogClient):
         self.routing = Routing()
         self.applied_index, self.applied_term = applied
         self.replay_ms = 0  # the time that the entries after the saved state have taken to run
+        self.work_ms = 0  # this partition's share of `Runtime.clients_work_ms`
         self.refusals = Refusals()
         self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
@@ -240,9 +241,22 @@ class ReplicaBase(LogClient):
         else:
             batch.items.append((None, handler, argvs, 0, kind, batch.principal))
         if len(batch.items) == 1:
-            batch.since = self.keyspace.node.command_stats.clock()
-            batch.began_ms = self.runtime.awake_ms
+            self._date(batch)
         self.log_writer.touch(self)
+
+    def _date(self, batch: Batch) -> None:
+        batch.since = self.keyspace.node.command_stats.clock()
+        batch.began_ms = self.runtime.awake_ms
+        batch.began_work_ms = self.runtime.clients_work_ms
+
+    def count_work(self, batch: Batch, work_ms: int) -> None:
+        """Count time that a batch has taken to run, if its clients are this node's."""
+        if work_ms and batch.origin is None:
+            runtime = self.runtime
+            self.work_ms += work_ms
+            runtime.clients_work_ms += work_ms
+            if runtime.clients_work_ms - batch.began_work_ms > runtime.behind_ms:
+                runtime.on_behind()
 
     def _batch_for_read(self, pipeline: Pipeline | None, argvs: list[Argv]) -> Batch:
         """Return the batch that a read joins. The leader runs all of a follower's speculative one."""

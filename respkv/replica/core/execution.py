@@ -158,7 +158,7 @@ class Executor:
                     replay.transactions = []
                 replay.run()
                 drop_aborted(batch, replay.transactions)
-        replica.replay_ms += self._runtime.work_ms() - began_ms
+        self._count_work(replica, batch, began_ms)
         speculation.withhold()
         self.proposed_us = self._runtime.monotonic_us()
         announce_end(replica, batch)
@@ -219,7 +219,12 @@ class Executor:
         except RecordDamaged:
             return True
         finally:
-            replica.replay_ms += self._runtime.work_ms() - began_ms
+            self._count_work(replica, speculation.batch, began_ms)
+
+    def _count_work(self, replica: ReplicaBase, batch: Batch, began_ms: int) -> None:
+        work_ms = self._runtime.work_ms() - began_ms
+        replica.replay_ms += work_ms
+        replica.count_work(batch, work_ms)
 
     def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         """Propose the effects of a speculation; return whether the whole batch has run."""

@@ -55,6 +55,7 @@ class Forwarder:
         self._proposals = proposals
         self._blocked = blocked
         self._sent_us = 0
+        self._notice_ms = 0  # of the leader's last notice about a batch
         self._slack_ms = 0  # extends the deadlines, after some were missed
         self._held: tuple[Batch, set[Client]] | None = None  # see `would_overtake`
 
@@ -176,9 +177,16 @@ class Forwarder:
         for batch in self._proposals.sealed:
             if (batch.term, batch.number) == (answer.term, answer.number):
                 batch.may_have_crashed_leader = answer.status == BEGUN
+                self._time_run(replica, batch, answer.status)
                 if answer.status == REFUSED:
                     self.refuse(batch, answer.error)
                     replica.log_writer.touch(replica)
+
+    def _time_run(self, replica: ReplicaBase, batch: Batch, status: int) -> None:
+        """Count the time for which the leader runs this node's batches, one after another."""
+        before_ms, self._notice_ms = self._notice_ms, replica.runtime.fast_monotonic_ms()
+        if status == ENDED and before_ms >= batch.began_ms:
+            replica.count_work(batch, self._notice_ms - before_ms)
 
     def refuse(self, batch: Batch, error_line: bytes) -> None:
         """Refuse an in-flight batch that is certain not to be applied, here or elsewhere."""

@@ -124,8 +124,7 @@ class WritePath(ReadPath):
         if client.waited_ms:
             batch.note_wait(client)
         if len(batch.items) == 1:
-            batch.since = self.keyspace.node.command_stats.clock()
-            batch.began_ms = self.runtime.awake_ms
+            self._date(batch)
             self.log_writer.touch(self)
         if self.routing.forwards_writes and command.has_several_keys:
             count_cross_slot(self.keyspace.node, command, argvs)

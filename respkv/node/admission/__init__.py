@@ -1,0 +1,1 @@
+"""Admission control: writers wait while the node is behind."""

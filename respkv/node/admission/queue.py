@@ -1,0 +1,264 @@
+"""The admission queue: while the node is behind, writers wait here, and are admitted in rounds.
+
+`node/DESIGN.md` has the rules and their reasons.
+"""
+
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from respkv.keyspace.command_stats import CommandStats
+from respkv.node.admission.cleanup import CleanupLag
+from respkv.node.admission.rounds import RoundSize
+from respkv.node.clients.session import Session
+from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.replica.delays import DELAYED_MS
+from respkv.replica.maxmemory import MemoryGuard
+from respkv.replica.replica import Replica
+
+BURST_BYTES: Final = 512 << 10  # of pipelines in one turn, whose cost is not known yet
+POLL_SECONDS: Final = 0.005
+GIVING_UP_MS: Final = 30  # a client that closes sooner after its request has not waited for it
+NEWEST_FIRST_MS: Final = 1_000  # after a client has given up
+OLDEST_SHARE: Final = 1 / 8  # of each round, while the newest go first
+LINGER_MS: Final = 1_000  # without a long wait, before the queue is bypassed again
+OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
+
+
+class Waiter(NamedTuple):
+    """A client's requests in the queue."""
+
+    commands: int
+    replica: Replica | None  # of its first write
+    since_ms: int
+    since: float  # by the clock of `CommandStats`
+
+
+class AdmissionQueue:
+    """Oldest first; but newest first while clients give up, since the oldest would do so next."""
+
+    def __init__(
+        self,
+        runtime: NodeRuntime,
+        replicas: Callable[[], list[Replica]],
+        memory: MemoryGuard,
+        stats: CommandStats,
+        is_paused: Callable[[], bool],
+    ) -> None:
+        self.is_active = False  # otherwise writers bypass the queue
+        self.burst_bytes = 0  # in this turn
+        self.abandoned = 0  # clients that gave up while they waited
+        self._runtime = runtime
+        self._replicas = replicas
+        self._stats = stats
+        self._is_paused = is_paused
+        self._size = RoundSize(runtime)
+        self._cleanup = CleanupLag(replicas, memory)
+        self._waiting: OrderedDict[Session, Waiter] = OrderedDict()
+        self._input_ms: dict[Session, int] = {}  # of the waiters that have sent more since
+        self._polls_ms: deque[int] = deque([0], 2)
+        self._needed_ms = 0  # when a client last waited for longer than a round
+        self._newest_first_until_ms = 0
+        self._overtaken_ms = 0  # waiters from before this time have been overtaken
+        self._oldest_credit = 0.0  # commands
+        # The current round. It ends when these batches are answered.
+        self._serials: dict[Replica, int] = {}
+        self._overdue: dict[Replica, int] = {}  # likewise, of earlier rounds
+        self._room = 0  # commands that may still join it
+        self._commands = 0  # that have joined it
+        self._is_full = False
+        self._full_ms = 0
+        self._measured: dict[Replica, int] = {}  # their `work_ms` when it began
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def longest_wait_ms(self) -> int:
+        """Return how long the oldest client in the queue has waited."""
+        oldest = next(iter(self._waiting.values()), None)
+        return 0 if oldest is None else self._runtime.monotonic_ms() - oldest.since_ms
+
+    # --- falling behind ----------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """Follow the latency of commits, and check for a backlog of expired keys."""
+        self._size.tick()
+        self._runtime.behind_ms = int(2 * self._size.target_ms)
+        self._cleanup.tick()
+        if self._cleanup.exists:
+            self.activate()
+
+    def note_burst(self, size: int) -> None:
+        """Count a pipeline that has bypassed the queue."""
+        self.burst_bytes += size
+        if self.burst_bytes > BURST_BYTES:
+            self.activate()
+
+    def note_behind(self) -> None:
+        """Handle a write that has waited for much work of this node's clients."""
+        self.activate()
+        self._room = 0  # its commands may cost more than those of the last round
+
+    def activate(self) -> None:
+        """Begin to queue writers; what is in flight counts as the first round."""
+        if self.is_active:
+            return
+        self.is_active = self._is_full = True
+        self._size.reset()
+        self._room = self._commands = 0
+        self._needed_ms = self._full_ms = self._runtime.monotonic_ms()
+        self._cleanup.begin_round()
+        self._await_submitted()
+        self._runtime.call_later(POLL_SECONDS, self._poll)
+
+    # --- clients -----------------------------------------------------------------------------
+
+    def holds(self, client: Session, commands: int, replica: Replica | None) -> bool:
+        """Return whether requests with a write must wait. If so, `client.admit` follows."""
+        if replica is not None and _fails_commands(replica):
+            return False
+        if (self._room > 0 and replica not in self._overdue) or client.poll_closed():
+            self._count(commands)
+            return False
+        now_ms = self._runtime.monotonic_ms()
+        self._waiting[client] = Waiter(commands, replica, now_ms, self._stats.clock())
+        return True
+
+    def note_input(self, client: Session) -> None:
+        """Note that a waiting client has sent more."""
+        self._input_ms[client] = self._runtime.fast_monotonic_ms()
+
+    def client_closed(self, client: Session) -> None:
+        """Drop the writes of a client that gave up, or submit them before any can overtake them."""
+        waiter = self._waiting[client]
+        # The sockets were polled between the last two timers, and the close had not arrived then.
+        if self._polls_ms[0] - self._input_ms.get(client, waiter.since_ms) >= GIVING_UP_MS:
+            client.has_given_up = True
+            self.abandoned += 1
+            self._newest_first_until_ms = self._runtime.monotonic_ms() + NEWEST_FIRST_MS
+        else:
+            self._count(waiter.commands)
+        self.forget(client)
+        client.admit(0)
+
+    def forget(self, client: Session) -> None:
+        """Remove a client, whether or not it waits."""
+        self._waiting.pop(client, None)
+        self._input_ms.pop(client, None)
+
+    def _count(self, commands: int) -> None:
+        self._room -= commands
+        self._commands += commands
+
+    def _admit(self, clients: list[Session], now_ms: int) -> None:
+        for client in clients:
+            waiter = self._waiting.get(client)
+            if waiter is None:
+                continue  # an earlier client has killed it
+            self.forget(client)
+            self._count(waiter.commands)
+            self._stats.record_wait("admission", waiter.commands, waiter.since)
+            waited_ms = now_ms - waiter.since_ms
+            is_overtaken = waiter.since_ms < self._overtaken_ms and waited_ms >= DELAYED_MS
+            client.admit(waited_ms if is_overtaken else 0)
+
+    # --- rounds ------------------------------------------------------------------------------
+
+    def _poll(self) -> None:
+        now_ms = self._runtime.monotonic_ms()
+        self._polls_ms.append(now_ms)
+        if self.longest_wait_ms() >= self._size.target_ms or self._cleanup.exists:
+            self._needed_ms = now_ms
+        elif now_ms - self._needed_ms >= LINGER_MS and not (self._waiting or self._serials):
+            self.is_active = False
+            self._measured, self._overdue = {}, {}
+            return
+        self._runtime.call_later(POLL_SECONDS, self._poll)
+        if self._is_paused():  # the pause decides about them
+            self._admit(list(self._waiting), now_ms)
+        elif failing := [each for each in self._replicas() if _fails_commands(each)]:
+            self._admit([c for c, w in self._waiting.items() if w.replica in failing], now_ms)
+        # These may not be read any more, so their close would go unnoticed.
+        for client in [each for each in self._input_ms if each.poll_closed()]:
+            if client in self._waiting:
+                self.note_input(client)  # it may have sent until now
+                self.client_closed(client)
+        self.advance()
+
+    def advance(self) -> None:
+        """Fill the current round. Once it is full and answered, begin the next one."""
+        now_ms = self._runtime.monotonic_ms()
+        if self._overdue:
+            self._overdue = _unanswered(self._overdue)
+        if self._is_full:
+            if not self._is_answered(now_ms):
+                return
+            if self._commands and self._measured:
+                works = [
+                    r.work_ms - ms for r, ms in self._measured.items() if r not in self._overdue
+                ]
+                self._size.record(self._commands, sum(works), now_ms - self._full_ms)
+            self._commands = 0
+            if self._cleanup.holds_next_round():
+                return
+            self._is_full, self._room = False, self._size.commands
+            self._measured = {each: each.work_ms for each in self._replicas()}
+            self._cleanup.begin_round()
+        if self._room > 0 and self._waiting:
+            self._admit(self._choose(now_ms), now_ms)
+        if self._room <= 0:
+            self._is_full, self._full_ms = True, now_ms
+            self._await_submitted()
+
+    def _is_answered(self, now_ms: int) -> bool:
+        self._serials = _unanswered(self._serials)
+        is_overdue = now_ms - self._full_ms >= OVERDUE_ROUNDS * self._size.target_ms
+        if self._serials and is_overdue and len(self._replicas()) > 1:
+            self._overdue.update(self._serials)
+            self._serials = {}
+        return not self._serials
+
+    def _await_submitted(self) -> None:
+        for replica in self._replicas():
+            proposals = replica.proposals
+            serial = proposals.current.serial - (0 if proposals.current.items else 1)
+            if serial > proposals.done_serial and replica not in self._overdue:
+                self._serials[replica] = serial
+
+    def _choose(self, now_ms: int) -> list[Session]:
+        chosen: dict[Session, int] = {}
+        if now_ms >= self._newest_first_until_ms:
+            self._take(self._waiting, self._room, chosen)
+            return list(chosen)
+        self._overtaken_ms = now_ms
+        oldest = self._take(self._waiting, self._oldest_credit, chosen)
+        newest = self._take(reversed(self._waiting), self._room - oldest, chosen)
+        credit = self._oldest_credit - oldest + OLDEST_SHARE * (oldest + newest)
+        self._oldest_credit = min(credit, self._room)
+        return list(chosen)
+
+    def _take(self, clients: Iterable[Session], room: float, chosen: dict[Session, int]) -> int:
+        """Add clients to `chosen` until they fill `room`; return the number of their commands."""
+        taken = 0
+        for client in clients:
+            if taken >= room:
+                break
+            waiter = self._waiting[client]
+            if client not in chosen and waiter.replica not in self._overdue:
+                chosen[client] = waiter.commands
+                taken += waiter.commands
+        return taken
+
+
+def _fails_commands(replica: Replica) -> bool:
+    """Return whether a replica's clients are due an error or a redirect, which must not wait."""
+    has_no_leader = replica.redirects or not replica.raft.leader_id
+    return has_no_leader or replica.is_dropped or bool(replica.refusals.busy)
+
+
+def _unanswered(serials: dict[Replica, int]) -> dict[Replica, int]:
+    return {
+        replica: serial
+        for replica, serial in serials.items()
+        if replica.proposals.done_serial < serial and not _fails_commands(replica)
+    }

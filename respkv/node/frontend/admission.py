@@ -1,0 +1,27 @@
+"""Decides whether a client's requests wait in the admission queue, and what they count as."""
+
+from typing import Final
+
+from respkv.node.clients.session import Session
+from respkv.node.frontend.lookahead import first_write, written_slots
+from respkv.node.node import Node
+from respkv.node.routing.router import UNROUTED, ClusterRouter
+from respkv.wire.run import Run
+
+COMMAND_BYTES: Final = 1_024  # a longer command counts as several
+
+
+def awaits_admission(node: Node, client: Session, runs: list[Run]) -> bool:
+    """Return whether the queue holds these requests: all together, so that a pipeline stays whole."""
+    write = first_write(client, runs)
+    if write is None:
+        return False
+    commands = sum([len(argvs) + len(raw) // COMMAND_BYTES for argvs, raw in runs])
+    if client.transaction is not None:
+        commands += len(client.transaction.commands)
+    router = node.router
+    if not isinstance(router, ClusterRouter):
+        return node.admission.holds(client, commands, router)
+    slot = (written_slots([([write], b"")]) or [UNROUTED])[0]
+    replica = None if slot == UNROUTED else router.replica_of(slot)
+    return node.admission.holds(client, commands, replica)

@@ -1,0 +1,68 @@
+"""While a node is behind, writers wait; none is refused, and no abandoned write is overtaken."""
+
+import pytest
+
+from tests.harness.simulated import SimulatedServer
+from tests.node.recovery.faults import MODES, faulty
+
+
+def fall_behind(cluster, node, seconds):
+    """Leave the node with a full round, which is answered only after this time."""
+    assert node.call("SET", "load", "slow") == b"OK"
+    for each in cluster.nodes:
+        each.hang_disk(seconds)
+    busy = node.raw_client()
+    busy.send_all(*["INCR busy"] * 40)
+    cluster.advance(0.01)
+    return busy
+
+
+def enqueue(cluster, node, *commands):
+    client = node.raw_client()
+    client.send_all(*commands)
+    cluster.advance(0.003)
+    return client
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_closed_client_is_dropped_if_it_has_waited_and_otherwise_keeps_its_place(mode):
+    with faulty(MODES[mode]) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.2)
+        gave_up = enqueue(cluster, node, "MULTI", "RPUSH order gave-up", "EXEC")
+        cluster.advance(0.08)
+        assert node.info("respkv")["admission_waiting_clients"] == "1"
+        gave_up.close()
+        enqueue(cluster, node, "RPUSH order at-once").close()
+        cluster.advance(0.003)
+        assert cluster.nodes[-1].call("RPUSH", "order", "later") == 2
+        assert node.call("LRANGE", "order", "0", "-1") == [b"at-once", b"later"]
+        assert node.info("respkv")["admissions_abandoned"] == "1"
+
+
+@pytest.mark.parametrize("one_gives_up", [False, True])
+def test_the_newest_go_first_only_while_clients_give_up(one_gives_up):
+    with faulty(SimulatedServer) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.2)
+        first = enqueue(cluster, node, "SET other 1")
+        clients = [enqueue(cluster, node, "GET n", "INCR n") for _ in range(4)]
+        cluster.advance(0.08)
+        assert node.call("GET", "n") is None
+        if one_gives_up:
+            first.close()
+        expected = [[None, 1], [b"1", 2], [b"2", 3], [b"3", 4]]
+        assert [each.replies(2) for each in clients] == expected[:: -1 if one_gives_up else 1]
+
+
+def test_waiting_writers_get_busy_behind_a_long_script():
+    with faulty(SimulatedServer, "--busy-reply-threshold", "200") as (cluster, _):
+        node = cluster.leader()
+        node.call("SET", "load", "slow")
+        script = enqueue(cluster, node, ["EVAL", "while true do end", "0", "x" * 40_000])
+        writer = enqueue(cluster, node, "INCR n")
+        assert node.info("respkv")["admission_waiting_clients"] == "1"
+        assert str(writer.reply()).startswith("BUSY")
+        assert node.call("SCRIPT", "KILL") == b"OK"
+        script.reply()
+        assert writer.call("INCR", "n") == 1
