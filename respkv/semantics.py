@@ -78,3 +78,4 @@ READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were rea
 MESSAGE_ORDER_SEMANTICS: Final = 8
 SCRIPT_READS_SEMANTICS: Final = 8  # forwarded results list the keys that a tracked script has read
 DEADLINE_SEMANTICS: Final = 8  # writes between nodes have deadlines, by the recipient's clock
+SHARD_RELAY_SEMANTICS: Final = 8  # all replicas of a slot get the messages of its shard channels

@@ -82,5 +82,10 @@ def redirect(
     leader = view.leader_of_slot(slot)
     if leader == 0 or (leader == view.own_number and not to_itself):
         return SlotNotServed()
-    address = address_of(view.nodes[leader], endpoint)
+    return moved_to(view.nodes[leader], slot, endpoint, preferred)
+
+
+def moved_to(node: NodeInfo, slot: int, endpoint: ClientEndpoint, preferred: str) -> Moved:
+    """Return the error that sends a client to this node."""
+    address = address_of(node, endpoint)
     return Moved(slot, endpoint_of(address, preferred).encode(), address.port)

@@ -97,6 +97,8 @@ class ClusterView:
         # False once this node has given up its leadership on request, until it leads again.
         self.reclaims_leadership = True
         self.new_children: set[int] = set()  # split off, and with no leader of their own yet
+        # The elections that began while the leader was alive, and the ticks since then.
+        self.transfer_ticks: dict[int, int] = {}
         self.layout = Layout(partitions)
         self.partition_of_slot = self.layout.partition_of_slot()
         self._ranges: list[tuple[int, int, int]] | None = None
@@ -117,10 +119,24 @@ class ClusterView:
         self.terms[partition] = term
         if leader:
             self.shown[partition] = leader
+            self.transfer_ticks.pop(partition, None)
         if leader or term > CHILD_FIRST_TERM:
             self.new_children.discard(partition)
         self._ranges = None
         return True
+
+    def note_election(self, partition: int, term: int) -> None:
+        """Call before `set_leader` with 0. A new term under a live leader is a transfer."""
+        if term > self.terms[partition] > 0 and self.live_leader(partition):
+            self.transfer_ticks[partition] = 0
+
+    def tick(self, transfer_ticks_max: int) -> None:
+        """Count a leadership transfer as a failure once it has taken too long."""
+        self.transfer_ticks = {
+            partition: ticks + 1
+            for partition, ticks in self.transfer_ticks.items()
+            if ticks < transfer_ticks_max
+        }
 
     def grow(self, partitions: int) -> None:
         """Record the splits up to this count. Until more is known, a child is like its parent."""
@@ -170,9 +186,13 @@ class ClusterView:
         return leader if node is not None and node.up else 0
 
     def presumed_leader(self, partition: int) -> int:
-        """Return a partition's leader; for a child in its first election, that of its parent."""
-        is_new = partition in self.new_children
-        return self.leaders[self.layout.parent_of(partition) if is_new else partition]
+        """Return a partition's leader, or the previous one during a leadership transfer.
+
+        A child in its first election has the leader of its parent.
+        """
+        if partition in self.new_children:
+            partition = self.layout.parent_of(partition)
+        return (self.shown if partition in self.transfer_ticks else self.leaders)[partition]
 
     def ranges(self) -> list[tuple[int, int, int]]:
         """Return (first slot, last slot, leader) of all slots whose leader is or was known.
@@ -313,7 +333,7 @@ class ClusterView:
         )
 
     def is_ok(self) -> bool:
-        """Return whether every slot has a known leader; a merely reported one does not count."""
+        """Return whether every slot has a `presumed_leader`."""
         return all(self.presumed_leader(each) in self.nodes for each in range(self.partitions))
 
     def leading_nodes(self) -> int:

@@ -10,6 +10,7 @@ from respkv.commands.table import READONLY, Argv, Command, lookup
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.scripts.engine import engine
+from respkv.scripts.invoke import count_of_keys
 from respkv.scripts.shebang import COMPATIBLE, NO_WRITES, flags_of, sha_of
 
 EVAL_SCRIPTS_MAX: Final = 500  # as in Redis 7.4
@@ -84,7 +85,7 @@ class ScriptCache:
         if is_function(command):
             return command, argv
         if not is_evalsha(command):
-            self.load_if_valid(argv[1])
+            self.load_from(argv)
             return command, argv
         source = self.source_of(argv[1])
         return (command, argv) if source is None else self.as_eval(command, argv, source)
@@ -103,6 +104,16 @@ class ScriptCache:
         if flags & COMPATIBLE:
             return not command.flags & READONLY
         return not flags & NO_WRITES
+
+    def load_from(self, argv: Argv) -> None:
+        """Cache the source of an EVAL, unless its number of keys is invalid."""
+        source = argv[1]
+        if source in self._evictable:
+            self._evictable.move_to_end(source)
+        elif source not in self._pinned:
+            with suppress(CommandError):
+                count_of_keys(argv)
+                self.load_if_valid(source)
 
     def load_if_valid(self, source: bytes) -> None:
         """Cache the source of an EVAL; ignore compile errors, which EVAL itself reports."""

@@ -26,7 +26,7 @@ class CachingScript:
 
     def cache_source(self, argv: Argv) -> None:
         """Add the script of an EVAL to the cache."""
-        self._cache.load_if_valid(argv[1])
+        self._cache.load_from(argv)
 
 
 class QueuedScripts:

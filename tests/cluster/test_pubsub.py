@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import hiredis
 import pytest
 import redis
 import redis.asyncio
@@ -135,25 +134,22 @@ def test_a_client_that_disconnects_before_exec_is_not_subscribed() -> None:
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_shard_channels_are_served_where_their_slot_is_led(
+def test_shard_channels_are_served_by_the_replicas_of_their_slot(
     cluster: SimulatedCluster, resp: int
 ) -> None:
     leader, other = cluster.nodes[0], cluster.nodes[1]
     channel = cluster.key_led_by(leader, "channel")
-    with listening(leader, resp=resp) as listener, listening(other) as lost:
+    with listening(leader, resp=resp) as listener, listening(other) as remote:
         assert listener.call("SSUBSCRIBE", channel) == [b"ssubscribe", channel, 1]
+        assert remote.call("SSUBSCRIBE", channel) == [b"ssubscribe", channel, 1]
         assert leader.call("SPUBLISH", channel, "hello") == 1
-        assert listener.reply() == [b"smessage", channel, b"hello"]
-        for command in (("SSUBSCRIBE", channel), ("SUNSUBSCRIBE", channel)):
-            refusal = lost.call(*command)
-            assert isinstance(refusal, hiredis.ReplyError)
-            assert str(refusal).startswith("MOVED ")
-            assert str(refusal).endswith(f":{leader.port}")
+        assert listener.reply() == remote.reply() == [b"smessage", channel, b"hello"]
+        assert remote.call("SUNSUBSCRIBE", channel) == [b"sunsubscribe", channel, 0]
         assert str(other.call("SPUBLISH", channel, "x")).startswith("MOVED ")
         several = cluster.keys_led_by(leader, 2, "channel")
         assert str(listener.call("SSUBSCRIBE", *several)).startswith("CROSSSLOT ")
         assert listener.call("SUNSUBSCRIBE") == [b"sunsubscribe", channel, 0]
-        assert lost.call("SUNSUBSCRIBE") == [b"sunsubscribe", None, 0]
+        assert remote.call("SUNSUBSCRIBE") == [b"sunsubscribe", None, 0]
         assert leader.call("SPUBLISH", channel, "x") == 0
 
 
@@ -196,36 +192,17 @@ def test_a_script_publishes_to_shard_channels_of_its_slot(cluster: SimulatedClus
         assert listener.call("SUNSUBSCRIBE") == [b"sunsubscribe", channel, 0]  # and nothing else
 
 
-def test_shard_subscribers_are_unsubscribed_when_the_leader_changes() -> None:
-    with SimulatedCluster() as cluster, contextlib.ExitStack() as stack:
-        leader, follower, sender = cluster.nodes
-        channel = cluster.key_led_by(leader, "moving")
-        listeners = [
-            stack.enter_context(listening(leader, "SSUBSCRIBE", channel, resp=resp))
-            for resp in (2, 3)
-        ]
-        for listener in listeners:
-            listener.call("SUBSCRIBE", "all")
-        assert follower.call("CLUSTER", "FAILOVER") == b"OK"
-        for listener in listeners:
-            assert listener.reply() == [b"sunsubscribe", channel, 0]
-        assert leader.call("PUBSUB", "SHARDCHANNELS") == []
-
-        def is_served_there() -> bool:
-            # The preferred leader may already have reclaimed it
-            follower.call("CLUSTER", "FAILOVER")
-            with listening(follower) as moved:
-                if moved.call("SSUBSCRIBE", channel) != [b"ssubscribe", channel, 1]:
-                    return False
-                if follower.call("SPUBLISH", channel, "here now") != 1:
-                    return False
-                assert moved.reply() == [b"smessage", channel, b"here now"]
-                return True
-
-        wait_until(is_served_there)
-        assert sender.call("PUBLISH", "all", "still") == 0
-        for listener in listeners:  # other channels stay
-            assert listener.reply() == [b"message", b"all", b"still"]
+def test_a_shard_subscriber_that_has_missed_a_message_is_disconnected(
+    cluster: SimulatedCluster,
+) -> None:
+    leader, follower, _ = cluster.nodes
+    channel = cluster.key_led_by(leader)
+    with listening(follower, "SSUBSCRIBE", channel) as listener:
+        cluster.cut(follower)
+        assert leader.call("SPUBLISH", channel, "lost") == 0
+        cluster.advance(0.01)
+        cluster.heal(settle=False)
+        assert listener.replies(1) == ["closed"]
 
 
 # --- redis-py ------------------------------------------------------------------------------------

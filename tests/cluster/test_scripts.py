@@ -51,3 +51,10 @@ def read(node: SimulatedNode, *argv: str) -> Any:
     with node.redis() as client:
         client.execute_command("READONLY")
         return client.execute_command(*argv)
+
+
+def test_an_eval_with_an_invalid_number_of_keys_caches_nothing(cluster: SimulatedCluster) -> None:
+    calls = [("EVAL", "return 1", count) for count in ("-1", "1", "x")]
+    exists = "SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+    assert cluster.nodes[0].pipeline(*calls, "MULTI", *calls, "EXEC", exists)[-1] == [0]
+    assert cluster.nodes[0].pipeline(("EVAL", "return 1", "0"), exists) == [1, [1]]

@@ -10,12 +10,14 @@ from respkv.commands.common.glob import matcher
 from respkv.commands.long_reads import reply_of
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
+from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.indexed_set import IndexedContainer
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 _CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # as strtoul, which also accepts ""
+_TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
 
@@ -40,6 +42,7 @@ class ScanOptions:
     def __init__(self, cursor: int) -> None:
         self.cursor = cursor
         self.count = 10
+        self._pattern = b"*"
         self.matches: Callable[[bytes], object] | None = None
         self.type_name: str | None = None
         self.omits_values = False
@@ -67,13 +70,17 @@ class ScanOptions:
                 if self.count < 1:
                     raise BadSyntax
             elif option == b"MATCH":
-                pattern = argv[position + 1]
+                pattern = self._pattern = argv[position + 1]
                 self.matches = None if pattern == b"*" else matcher(pattern)
             elif option == b"TYPE" and accepts_type:
                 self.type_name = argv[position + 1].lower().decode(errors="replace")
             else:
                 raise BadSyntax
             position += 2
+
+    def only_slot(self) -> int | None:
+        """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
+        return slot_of(self._pattern) if _TAGGED_PATTERN.match(self._pattern) else None
 
     def page(self, size: int) -> tuple[int, int]:
         """Return the start, which is the next cursor, and the end of the positions to visit.

@@ -23,7 +23,6 @@ from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 
 _CURSOR: Final = re.compile(rb"([^-{]*)-\{[^}]+\}-([0-9]{1,20})")
-_TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _TYPES: Final = [name.lower().encode() for name in TYPES]
 
 
@@ -82,7 +81,7 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
     """Return the options of SCAN, the SLOT option, and the only slot that MATCH can match."""
-    options, given_slot, pattern_slot = ScanOptions(0), None, None
+    options, given_slot = ScanOptions(0), None
     if len(argv) % 2:
         raise BadSyntax
     for name, value in zip(map(bytes.upper, argv[2::2]), argv[3::2], strict=True):
@@ -92,11 +91,9 @@ def _parse_options(argv: Argv) -> tuple[ScanOptions, int | None, int | None]:
             given_slot = parse_slot(value)
             continue
         options.parse([name, value], 0, accepts_type=True)
-        if name == b"MATCH":
-            pattern_slot = slot_of(value) if _TAGGED_PATTERN.match(value) else None
-        elif name == b"TYPE" and value.lower() not in _TYPES:
+        if name == b"TYPE" and value.lower() not in _TYPES:
             raise CommandError(b"ERR unknown type name '%b'" % quoted(value))
-    return options, given_slot, pattern_slot
+    return options, given_slot, options.only_slot()
 
 
 @lru_cache

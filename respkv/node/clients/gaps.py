@@ -47,6 +47,17 @@ class Gaps:
             "messages from another node may be lost",
         )
 
+    def shard_messages_missed(self) -> None:
+        """Close the subscribers of shard channels, whose messages cluster mode numbers apart."""
+        self._close(
+            [
+                each
+                for each in self._clients.values()
+                if each.subscriptions is not None and each.subscriptions.names[SHARD]
+            ],
+            "messages of shard channels may be lost",
+        )
+
     def changes_missed(self) -> None:
         """Close the tracking clients and the subscribers of keyspace events."""
         self._close(

@@ -107,8 +107,9 @@ class FsyncWait:
             replica.partition: replica.raft.term_at(written.get(replica.partition, 0))
             for replica in checks.replicas()
         }
-        # Without writes, the replicas of any one partition count.
-        indexes = written or {min(terms, default=0): 0}
+        # Without writes, the replicas of one partition count, preferably of one that is led here.
+        led = [replica.partition for replica in checks.replicas() if replica.leads]
+        indexes = written or {min(led or terms, default=0): 0}
         self._holders: dict[bytes, set[int]] = {
             b"%d %d %d" % (partition, terms.get(partition, 0), index): set()
             for partition, index in indexes.items()

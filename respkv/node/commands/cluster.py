@@ -70,12 +70,12 @@ container("CLUSTER", flags=CONNECTION, group="cluster")
 # --- cluster state -------------------------------------------------------------------------------
 
 
-def _map_for(session: Connection) -> ClusterService:
+def _map_for(session: Connection, argv: Argv) -> ClusterService:
     """Return the cluster service, and record that the client is fetching the slot map."""
     cluster = _reported_cluster(session)
     router = session.node.router
     if isinstance(router, ClusterRouter) and isinstance(session, Connection):  # not a script
-        router.record_slot_map(session)
+        router.record_slot_map(session, argv[1].upper())
     elif isinstance(session, Connection):
         session.node.library_warnings.record_slot_map(session)
     return cluster
@@ -84,7 +84,7 @@ def _map_for(session: Connection) -> ClusterService:
 @command(name="CLUSTER|SLOTS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_slots(session: Connection, argv: Argv) -> Reply:
     """Return each slot range and its master."""
-    cluster = _map_for(session)
+    cluster = _map_for(session, argv)
     followers: bool = session.node.config["cluster-announce-replicas"]
     return replies.slots_reply(
         cluster.view,
@@ -98,7 +98,7 @@ def cluster_slots(session: Connection, argv: Argv) -> Reply:
 @command(name="CLUSTER|SHARDS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_shards(session: Connection, argv: Argv) -> Reply:
     """Return one shard per node, with the slot ranges that the node leads."""
-    cluster = _map_for(session)
+    cluster = _map_for(session, argv)
     master = _only_master(session, cluster)
     return replies.shards_reply(cluster, session.endpoint, _preferred(session), master)
 
@@ -108,7 +108,7 @@ def cluster_nodes(session: Connection, argv: Argv) -> Reply:
     """Describe each node in one line."""
     if session.node.config["report-cluster"] != "nodes":
         cluster_of(session)  # some plain clients, and the tools of 0.3.0, tell the mode by this
-    cluster = _map_for(session)
+    cluster = _map_for(session, argv)
     text = replies.nodes_text(cluster, session.endpoint, _only_master(session, cluster))
     return Verbatim(text.encode())
 

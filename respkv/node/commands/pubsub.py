@@ -16,6 +16,7 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import CommandError, SlotNotServed
+from respkv.keyspace.slots import slot_of
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER_UNTIMED
 from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind
@@ -105,6 +106,16 @@ def _is_served(session: Connection, argv: Argv) -> bool:
     return True
 
 
+def _takes_subscribers(session: Connection, argv: Argv) -> bool:
+    """Like `_is_served`, but a follower will do while it has a leader to send it the messages."""
+    router = session.node.router
+    if isinstance(router, ClusterRouter) and router.serves_channel(argv[1]):
+        slots = set(map(slot_of, argv[1:]))
+        if len(slots) == 1 and router.view.leader_of_slot(slots.pop()):
+            return True
+    return _is_served(session, argv)
+
+
 def _ssubscribe_in_transaction(session: Connection, argv: Argv) -> Reply:
     raise CommandError(b"ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 
@@ -112,8 +123,10 @@ def _ssubscribe_in_transaction(session: Connection, argv: Argv) -> Reply:
 @command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
          in_transaction=_ssubscribe_in_transaction)  # fmt: skip
 def ssubscribe(session: Connection, argv: Argv) -> Reply:
-    """Subscribe to shard channels, for as long as this node leads their slot."""
-    return _subscribe(session, SHARD, argv[1:]) if _is_served(session, argv) else LATER_UNTIMED
+    """Subscribe to shard channels, for as long as this node has a replica of their slot."""
+    if not _takes_subscribers(session, argv):
+        return LATER_UNTIMED
+    return _subscribe(session, SHARD, argv[1:])
 
 
 def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
@@ -124,7 +137,7 @@ def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
          in_transaction=_sunsubscribe_here)  # fmt: skip
 def sunsubscribe(session: Connection, argv: Argv) -> Reply:
     """Unsubscribe from the given shard channels, or from all."""
-    if len(argv) > 1 and not _is_served(session, argv):
+    if len(argv) > 1 and not _takes_subscribers(session, argv):
         return LATER_UNTIMED
     return _unsubscribe(session, SHARD, argv[1:])
 

@@ -35,7 +35,7 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publis
         if command.name == b"SPUBLISH":
             if router.replica_for(session, argv) is None:
                 return
-            run = partial(_publish_if_leading, router, run)
+            run = partial(_publish_if_served, router, run)
         if precedes_write(session):
             router.answer_after_pipeline(session, run, argv)
         else:
@@ -53,10 +53,10 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publis
         router.answer_in_order(session, run, argv)
 
 
-def _publish_if_leading(router: ClusterRouter, run: Publish, session: Session, argv: Argv) -> Reply:
-    if router.leads(argv[1]):
+def _publish_if_served(router: ClusterRouter, run: Publish, session: Session, argv: Argv) -> Reply:
+    if router.serves_channel(argv[1]):
         return run(session, argv)
-    return router.redirection(session, slot_of(argv[1]))
+    return router.moved(session, slot_of(argv[1]))
 
 
 def goes_with_scripts(node: Node, session: Session) -> bool:

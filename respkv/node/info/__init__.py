@@ -163,15 +163,24 @@ def master_offset(node: Node) -> int:
 
 
 def replicas_of(node: Node) -> list[tuple[NodeInfo, int, int]]:
-    """Return each reachable follower, its offset, and the seconds since its last message."""
+    """Return each reachable follower, its offset, and the seconds since its last message.
+
+    In cluster mode they are the followers of the led partition that has the fewest. Clients pass
+    their number to WAIT, which must be able to reach it for any key.
+    """
     cluster = node.cluster
     if cluster is None or _hides_role(node):
         return []
     offset, nodes = master_offset(node), cluster.view.nodes
+    shown = {number for number in nodes if nodes[number].up}
+    if node.in_cluster_mode:
+        rafts = [replica.raft for replica in node.replicas() if replica.leads]
+        groups = [shown.intersection(*raft.electorates) for raft in rafts]
+        shown = min(groups, key=len, default=set())
     return [
         (nodes[follower.node], offset - follower.lag_entries, follower.lag_seconds)
         for follower in cluster.followers()
-        if nodes[follower.node].up
+        if follower.node in shown
     ]
 
 

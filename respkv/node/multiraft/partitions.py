@@ -130,6 +130,7 @@ class Partitions:
         self._node = node
         self._runtime = node.runtime
         self._ticks = 0
+        self._voting: list[int] = []  # the partitions in which this node voted at the last tick
 
     def open(
         self, partition: int, voters: list[int], deleted: DeletedReplicaState | None
@@ -273,9 +274,9 @@ class Partitions:
     def tick(self) -> None:
         """Advance all Raft groups and timers by one heartbeat interval."""
         self._ticks += 1
-        self.detector.tick(
-            self._senders, self._node.config["cluster-election-timeout-ms"] // TICK_MS
-        )
+        timeout_ticks: int = self._node.config["cluster-election-timeout-ms"] // TICK_MS
+        self.detector.tick(self._senders, timeout_ticks)
+        self.view.tick(max(timeout_ticks, self._node.config["cluster-hold-ms"] // TICK_MS))
         self._node.conditional.tick(
             self.view.semantics >= CONDITIONAL_SEMANTICS
             and not self._node.users.acl_unverified
@@ -302,6 +303,10 @@ class Partitions:
             self._balance()
         if self.router is not None:
             self.router.shares.tick()
+            voting = self.router.voting_partitions()
+            if voting != self._voting:
+                self._voting = voting
+                self._end_shard_channels()
             self._libraries.tick()
             self._users.tick()
             self.settings.tick()
@@ -385,6 +390,8 @@ class Partitions:
         if partition == METADATA:
             self.metadata_leader = leader
             return
+        if not leader:
+            self.view.note_election(partition, term)
         self.view.set_leader(partition, leader, term)
         if self.router is not None:
             self.router.shares.note_losses()
@@ -399,10 +406,10 @@ class Partitions:
             self._node.call_soon(self._end_shard_channels)
 
     def _end_shard_channels(self) -> None:
-        """Unsubscribe clients from shard channels whose slots this node no longer leads."""
+        """Unsubscribe clients from the shard channels that this node no longer serves."""
         router = self.router
         if router is not None:
-            self._node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
+            self._node.pubsub.end_shard_channels(lambda channel: not router.serves_channel(channel))
 
     def unsettled(self, topology: Topology) -> list[Replica]:
         """Return the local leaders that can reconfigure now, and are moving or off the topology."""
@@ -666,6 +673,8 @@ class PartitionPeers(Peers):
             slot = view.partition_of_slot.index(self._partition)
         replica = self._partitions.replicas.get(self._partition)
         has_split = replica is not None and replica.routing.is_rerouting
+        if self._partition in view.transfer_ticks:
+            return router.moved(client.connection, slot).text
         if leader_id == view.own_number and not has_split:
             return TryAgain().text
         return router.redirection(client.connection, slot, to_itself=has_split).text

@@ -100,7 +100,7 @@ class Relay(Protocol):
     def relay(
         self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
     ) -> None:
-        """Send a message to the peers. A shard channel's is relayed only if `orders_messages`."""
+        """Send a message to the peers; that of a shard channel, to the replicas of its slot."""
 
     def subscription_changed(self, kind: Kind, name: bytes) -> None:
         """Note that the number of local subscribers of a channel or pattern has changed."""
@@ -287,10 +287,10 @@ class PubSub:
         self, channel: bytes, message: bytes, publisher: Publisher | None = None
     ) -> int:
         """Publish a message to a shard channel, and return the number of its subscribers."""
-        if not self.is_ordered:
-            return self.deliver_to_shard(channel, message)
         self._relay().relay(channel, message, True, publisher)
-        return self.receivers(channel, True)
+        if self.is_ordered:
+            return self.receivers(channel, True)
+        return self.deliver_to_shard(channel, message)
 
     def deliver_to_shard(self, channel: bytes, message: bytes) -> int:
         """Deliver a message to a shard channel's local subscribers, and return their number."""

@@ -16,8 +16,10 @@ from respkv.node.pubsub.peer_streams import (
     OWES_MESSAGES,
     PeerStreams,
 )
+from respkv.node.pubsub.shard_streams import ShardStreams
 from respkv.node.replicated.message_sequencer import CHANNEL_MARK, MessageSequencer, deliver_at_once
 from respkv.node.replicated.term_changes import TermChanges
+from respkv.semantics import SHARD_RELAY_SEMANTICS
 from respkv.steps import Waits
 
 LAST_MESSAGES_MS: Final = 1_000  # how long a stopping node waits for the messages that it owes
@@ -34,6 +36,13 @@ class PeerRelay:
         self._starts = starts
         self._streams = PeerStreams(
             partitions.view, starts, self._transmit, self._handle_gap, self._handle_restart
+        )
+        self._shards = ShardStreams(
+            partitions.view,
+            starts,
+            self._transmit,
+            node.pubsub.deliver_to_shard,
+            node.gaps.shard_messages_missed,
         )
         self._terms = TermChanges(partitions.view, self._streams, self._handle_gap)
         self._sequencer: MessageSequencer | None = None  # outlives replicated mode
@@ -68,9 +77,10 @@ class PeerRelay:
     def counters(self) -> PublishCounters:
         """The numbers of messages sent to peers, received and dropped since startup."""
         counters = self._partitions.network.counters
+        statuses = self._streams.statuses_received + self._shards.statuses_received
         return PublishCounters(
             counters.publications_sent,
-            max(0, counters.publications_received - self._streams.statuses_received),
+            max(0, counters.publications_received - statuses),
             counters.publications_dropped,
         )
 
@@ -82,6 +92,10 @@ class PeerRelay:
         """Send a client's message to the peers."""
         if self._is_ordering and self._sequencer is not None:
             self._sequencer.publish(channel, text, to_shard, publisher)
+        elif to_shard:
+            router = self._partitions.router
+            if router is not None and router.view.semantics >= SHARD_RELAY_SEMANTICS:
+                self._shards.send(channel, text, router.shard_nodes(channel))
         else:
             # Nodes leave replicated mode one by one, so such a cluster keeps that mode's format.
             mark = CHANNEL_MARK if self._partitions.initial_databases else b""
@@ -97,6 +111,8 @@ class PeerRelay:
 
     def receive(self, numbered: bytes, text: bytes) -> None:
         """Handle a peer's message or status."""
+        if self._shards.receive(numbered, text):
+            return
         sender, channel = self._streams.receive(numbered, text)
         if channel is None:
             self._handle_status(sender)
@@ -120,6 +136,8 @@ class PeerRelay:
     def messages_lost(self) -> None:
         """Make the peers disconnect their subscribers; see `Relay`."""
         self._streams.skip()
+        if not self._is_ordering and self._partitions.view.semantics >= SHARD_RELAY_SEMANTICS:
+            self._shards.skip()
 
     def expect_message(self, publisher: Publisher) -> None:
         """Tell the peers that a message would be lost with this node; see `Relay`."""
@@ -149,6 +167,7 @@ class PeerRelay:
         """Tell a peer at once whether it has missed anything."""
         self.update_status()
         self._streams.send_status(node)
+        self._shards.send_status(node)
 
     def _handle_status(self, sender: int) -> None:
         if not self._is_ordering or self._sequencer is None:
@@ -172,6 +191,7 @@ class PeerRelay:
         self._forget_answered()
         self.update_status()
         self._streams.tick()
+        self._shards.tick()
 
     def _forget_answered(self) -> None:
         for publisher in [each for each in self._publishers if each.is_answered or each.is_blocked]:

@@ -6,7 +6,7 @@ from typing import Final
 
 from respkv.clock import Rng
 from respkv.cluster.view import ClusterView
-from respkv.commands.common.scan_options import parse_cursor
+from respkv.commands.common.scan_options import ScanOptions, parse_cursor
 from respkv.commands.table import WRITE, Command
 from respkv.errors import CommandError, LeadersChanged, SlotsMoved, TryAgain
 from respkv.node.clients.internal_client import InternalClient
@@ -91,6 +91,7 @@ class FanOut:
         self._command = command
         self._argv = argv
         self._cursor = 0  # of SCAN
+        self._only_slot: int | None = None  # that its pattern can match
         self._combine = FAN_OUT_COMMANDS[command.name]
         self._retry = retry
         self._done: Callable[[Reply], None] | None = done
@@ -105,10 +106,12 @@ class FanOut:
         name, self._wanted = self._command.name, wanted
         if name == b"SCAN":
             try:
-                self._cursor = parse_cursor(self._argv[1])
+                options = ScanOptions(parse_cursor(self._argv[1]))
+                options.parse(self._argv, 2, accepts_type=True)
             except CommandError as error:
                 self._finish(error)
                 return
+            self._cursor, self._only_slot = options.cursor, options.only_slot()
             self._scan()
             return
         if name in CHANGES_LIBRARIES:
@@ -124,14 +127,17 @@ class FanOut:
             self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
         self._submit_wanted()
 
-    def start_listing(self, wanted: list[int], has_missed_loss: bool) -> None:
+    def start_listing(self, wanted: list[int], has_missed_loss: bool, adds_lost: bool) -> None:
         """Submit KEYS or DBSIZE; see "Listing all keys" in cluster/DESIGN.md.
 
         `has_missed_loss` is true at a client's first listing after this node has lost slots.
+        With `adds_lost` the reply covers those slots, whatever their new leaders have answered.
         """
         self._wanted, self._has_missed_loss = wanted, has_missed_loss
         self._shares.note_listing(self._command.name, wanted)
-        if has_missed_loss or self._command.name == b"KEYS":
+        if adds_lost:
+            self._wanted += self._shares.just_lost()
+        elif has_missed_loss or self._command.name == b"KEYS":
             self._lost = self._shares.just_lost()
         self._ask_leaders(self._lost)
 
@@ -166,7 +172,7 @@ class FanOut:
             self._submit(partition)
 
     def _scan(self) -> None:
-        page = self._shares.page(self._cursor)
+        page = self._shares.page(self._cursor, self._only_slot)
         if page.partition is None:
             self._finish([b"0", []])
             return

@@ -150,6 +150,7 @@ class ReplyOrder:
     def __init__(self, masters: frozenset[int]) -> None:
         self.masters = masters  # masters in the slot map that this client saw last
         self.has_map = False  # False: `masters` is only a guess from when the client connected
+        self.has_inherited_map = False  # from a closed connection of the same client
         self.losses_known = 0  # `KeyShares.losses`, when this client last learned of them
         self.partition_clients: dict[int, PartitionClient] = {}
         self.awaited: list[Awaited] = []

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from respkv.cluster.redirect import redirect
+from respkv.cluster.redirect import moved_to, redirect
 from respkv.cluster.view import ClusterView
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scan_cursor import EXTENDED
@@ -38,7 +38,7 @@ from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.remote_libraries import RemoteLibraries
 from respkv.node.routing.reply_order import OrderedCall, PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
-from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
+from respkv.node.routing.slot_maps import ClientKey, SlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
@@ -47,7 +47,7 @@ from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
-from respkv.semantics import LEADER_RPC_SEMANTICS
+from respkv.semantics import LEADER_RPC_SEMANTICS, SHARD_RELAY_SEMANTICS
 from respkv.wire.reply import Reply, is_error
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import encode_or_begin
@@ -88,7 +88,7 @@ class ClusterRouter:
         self.users = users
         self._libraries = libraries
         self._remote_libraries = remote_libraries
-        self._stale_maps = StaleSlotMaps()
+        self._slot_maps = SlotMaps()
         self._losses_sent: dict[str, int] = {}  # by client host: the last loss it was notified of
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
@@ -306,20 +306,18 @@ class ClusterRouter:
             for partition, index in self.written_indexes(connection).items()
         ]
         majority = self.view.replication_factor // 2  # lower bound if the replica has moved away
-        return (
-            min(
-                [
-                    majority if each is None else each.followers_holding(index)
-                    for each, index in written
-                ]
-            ),
-            all([each is not None and each.leads for each, _ in written]),
+        return min(
+            [
+                (majority, False) if each is None else (each.followers_holding(index), each.leads)
+                for each, index in written
+            ]
         )
 
     def adopt(self, connection: Session, watches: list[Watched]) -> None:
         """Take over an idle client from the only replica of replicated mode."""
         reply_order = self._reply_order(connection)
         reply_order.masters = frozenset([self.view.own_number])  # which had all keys so far
+        reply_order.has_map = True
         reply_order.watches = watches
         reply_order.watched_slots = {slot_of(watched[1]) for watched in watches}
         self._partition_client(connection, reply_order, 0).written_index = connection.written_index
@@ -341,7 +339,7 @@ class ClusterRouter:
             reply_order.close()
             lacks_master = not reply_order.masters.issuperset(self.view.preferred)
             if reply_order.has_map and connection.library and lacks_master:
-                self._stale_maps.add(_client_key(connection), reply_order.masters)
+                self._slot_maps.add_incomplete(_client_key(connection), reply_order.masters)
         if connection in self._held:
             self._held.remove(connection)
 
@@ -465,14 +463,39 @@ class ClusterRouter:
         self.redirections += isinstance(error, Moved)
         return error
 
-    def _moved(self, connection: Session, slot: int) -> CommandError:
-        """Return the redirect for a client whose blocking command ended with this node's
-        leadership.
+    def moved(self, connection: Session, slot: int) -> CommandError:
+        """Return MOVED for a command that was submitted before this node lost leadership.
 
-        The client received nothing, and must block again on the new leader. Redis does the same
-        when a slot moves away.
+        It is too late to hold the command. So during an election the error names this node, which
+        holds the client's next attempt.
         """
-        return self.redirection(connection, slot, to_itself=True)
+        self.redirections += 1
+        node = self.view.nodes[self.view.leader_of_slot(slot) or self.view.own_number]
+        preferred = self._config["cluster-preferred-endpoint-type"]
+        return moved_to(node, slot, connection.endpoint, preferred)
+
+    def shard_nodes(self, channel: bytes) -> list[int]:
+        """Return the nodes that get a shard channel's messages; a learner may soon serve it."""
+        partition = self._partition_of_slot[slot_of(channel)]
+        replica = self.replicas.get(partition)
+        return self._voters(partition) + ([] if replica is None else list(replica.raft.learners))
+
+    def serves_channel(self, channel: bytes) -> bool:
+        """Return whether this node may have subscribers of a shard channel."""
+        if self.view.semantics < SHARD_RELAY_SEMANTICS:
+            return self.leads(channel)
+        return self.view.own_number in self._voters(self._partition_of_slot[slot_of(channel)])
+
+    def voting_partitions(self) -> list[int]:
+        """Return the partitions in which this node votes."""
+        own = self.view.own_number
+        return [each for each in range(self.view.partitions) if own in self._voters(each)]
+
+    def _voters(self, partition: int) -> list[int]:
+        """Return a partition's voters; the view has those of a child that is not open yet."""
+        replica = self.replicas.get(partition)
+        voters = [] if replica is None else replica.raft.voters
+        return voters or list(self.view.voters[partition])
 
     def leads(self, key: bytes) -> bool:
         """Return whether this node leads the slot of a key or shard channel, or is splitting it."""
@@ -524,7 +547,7 @@ class ClusterRouter:
         source = reply_order.partition_clients.get(partition)
         if source is None:
             source = reply_order.partition_clients[partition] = PartitionClient(
-                connection, reply_order, partition, self._moved, self._runtime
+                connection, reply_order, partition, self.moved, self._runtime
             )
         source.principal = connection.principal
         source.waited_ms = connection.waited_ms
@@ -589,11 +612,17 @@ class ClusterRouter:
 
     # --- fan-out -----------------------------------------------------------------------------
 
-    def record_slot_map(self, connection: Session) -> None:
+    def record_slot_map(self, connection: Session, subcommand: bytes) -> None:
         """Record that the client has fetched the current slot map."""
         reply_order = self._reply_order(connection)
         reply_order.masters, reply_order.has_map = self.view.key_reporters(), True
-        reply_order.losses_known = self.shares.losses
+        losses = reply_order.losses_known = self.shares.losses
+        self._slot_maps.record(_client_key(connection), subcommand, reply_order.masters, losses)
+
+    def _knows_losses(self, connection: Session) -> bool:
+        """Return whether the client has fetched the map since this node last lost slots."""
+        maps = self._slot_maps.clients.get(_client_key(connection))
+        return maps is not None and maps.losses_known == self.shares.losses
 
     def _has_missed_loss(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client may have asked a new master too early; true once per loss.
@@ -611,12 +640,14 @@ class ClusterRouter:
 
     def _has_stale_map(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client's slot map may lack a master; true only once per change."""
-        if not reply_order.has_map:
-            reply_order.has_map = True
-            reply_order.masters &= (
-                self._stale_maps.pop(_client_key(connection)) or reply_order.masters
-            )
         masters = self.view.key_reporters()
+        if not reply_order.has_map:
+            maps = self._slot_maps.clients.get(_client_key(connection))
+            if maps is None or maps.knows(masters):
+                return False  # a map from another node is checked there
+            if maps.incomplete and not reply_order.has_inherited_map:
+                reply_order.has_inherited_map = True
+                reply_order.masters &= maps.incomplete.pop()
         is_stale = (
             self.view.semantics >= LEADER_RPC_SEMANTICS and not masters <= reply_order.masters
         )
@@ -671,7 +702,14 @@ class ClusterRouter:
             return
         reply_order = self._reply_order(connection)
         is_listing = command.name in (b"KEYS", b"DBSIZE")
-        has_missed_loss = is_listing and self._has_missed_loss(connection, reply_order)
+        checks_loss, adds_lost = is_listing, False
+        if command.name == b"KEYS" and not reply_order.has_map:
+            # With an old map it misses keys only if it asks a hash tag's master, or lacks a master.
+            is_at_risk = b"{" in argvs[0][1] or self.shares.has_new_master()
+            may_miss = is_at_risk and not self._knows_losses(connection)
+            adds_lost = may_miss and set(self.shares.just_lost()).issubset(self.replicas)
+            checks_loss = may_miss and not adds_lost
+        has_missed_loss = checks_loss and self._has_missed_loss(connection, reply_order)
         if _needs_slot_map(command, argvs[0]) and self._has_stale_map(connection, reply_order):
             self._reject(connection, StaleSlotMap())
             if argvs[1:]:
@@ -690,7 +728,7 @@ class ClusterRouter:
             lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
         if is_listing:
-            fan_out.start_listing(wanted, has_missed_loss)
+            fan_out.start_listing(wanted, has_missed_loss, adds_lost)
         else:
             fan_out.start(wanted, self._libraries, self._runtime.rng)
 

@@ -71,6 +71,8 @@ class KeyShares:
         self._omitted_ms: dict[bytes, dict[int, int]] = {}  # by command, then like `_lost_ms`
         self._named = self._maybe_named()  # as of the last `note_losses`
         self._known_partitions = view.partitions  # likewise
+        self._masters = view.key_reporters()  # likewise
+        self._new_master_until_ms = 0
 
     def local(self) -> list[int]:
         """Return the partitions with a replica on this node, also a child that is not open yet."""
@@ -136,6 +138,13 @@ class KeyShares:
                 self._lost_ms[_share_of([partition], layout)] = self._clock.monotonic_ms()
                 self.losses += 1
         self._named, self._known_partitions = named, layout.count
+        known, self._masters = self._masters, self._view.key_reporters()
+        if not self._masters <= known:
+            self._new_master_until_ms = self._clock.monotonic_ms() + LISTING_MS
+
+    def has_new_master(self) -> bool:
+        """Return whether a node may have become a master while a client was listing keys."""
+        return self._clock.monotonic_ms() < self._new_master_until_ms
 
     def just_lost(self) -> list[int]:
         """Return the partitions that may have left this node while a client was listing keys."""
@@ -173,25 +182,27 @@ class KeyShares:
         if layout.count > layout.initial:
             self._recent.append(_share_of(self._fixed(), layout))
 
-    def page(self, number: int) -> ScanPage:
-        """Return what a SCAN with this cursor visits."""
+    def page(self, number: int, only_slot: int | None) -> ScanPage:
+        """Return what a SCAN with this cursor visits, if its pattern matches one slot or any."""
         view = self._view
         cursor = decode_cursor(number, view.layout.initial)
-        share = self._scanned()
+        share, matching = self._scanned(), _EVERY_SLOT
+        if only_slot is not None:
+            matching = _share_of([view.partition_of_slot[only_slot]], view.layout)
         is_plain = 0 < number < EXTENDED or view.semantics < SPLIT_SEMANTICS
         if is_plain and view.partitions == view.layout.initial:
             is_local = view.partition_of_slot[cursor.slots.start] in self._replicas
             if cursor.position and (is_local or view.semantics >= SPLIT_SEMANTICS):
                 share |= 1 << cursor.slots.start
-            return ScanPage(view, cursor, share, None)
+            return ScanPage(view, cursor, share & matching, None)
         if number:  # an unknown id is from another node, or from before a restart
             share |= self._by_id.get(cursor.share_id, _EVERY_SLOT)
-            return ScanPage(view, cursor, share, cursor.share_id)
+            return ScanPage(view, cursor, share & matching, cursor.share_id)
         for recent in self._recent:
             share |= recent
         share_id = 1 + crc32(share.to_bytes(SLOTS // 8)) % (SHARE_IDS - 1)
         self._by_id[share_id] = self._by_id.get(share_id, 0) | share
-        return ScanPage(view, cursor, share, share_id)
+        return ScanPage(view, cursor, share & matching, share_id)
 
 
 def _is_known_empty(replica: Replica) -> bool:

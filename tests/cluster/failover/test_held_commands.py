@@ -62,12 +62,12 @@ def test_a_held_command_is_counted_once(cluster: SimulatedCluster) -> None:
 
 def test_a_redirected_command_counts_only_as_rejected(cluster: SimulatedCluster) -> None:
     node, key = cluster.nodes[0], cluster.key_led_by(cluster.nodes[1]).decode()
-    alone = [f"SPUBLISH {key} m", f"SSUBSCRIBE {key}", f"SUNSUBSCRIBE {key}"]
+    alone = [f"SPUBLISH {key} m", "SSUBSCRIBE a b", "SUNSUBSCRIBE a b"]
     alone.append(f"MIGRATE 127.0.0.1 {node.port} {key} 0 1")
     queued = [f"GET {key}", "MGET a b", "SAVE"]
     replies = node.pipeline(*alone, "MULTI", *queued, "EXEC")
     codes = [str(reply).split()[0] for reply in replies if reply != b"OK"]
-    assert codes == [*["MOVED"] * 5, "CROSSSLOT", "ERR", "EXECABORT"]
+    assert codes == ["MOVED", *["CROSSSLOT"] * 2, *["MOVED"] * 2, "CROSSSLOT", "ERR", "EXECABORT"]
     for command in alone + queued:
         stats = parse_info_value(node.info("commandstats")[f"cmdstat_{command.split()[0].lower()}"])
         counts = [int(stats[name]) for name in ("calls", "rejected_calls", "failed_calls", "usec")]

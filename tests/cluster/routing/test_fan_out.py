@@ -145,8 +145,9 @@ def test_a_count_that_may_miss_moved_slots_gets_one_error(
 ) -> None:
     first, second, _ = filled.nodes
     ask(first, "DBSIZE")
-    take_over(first, filled.key_led_by(second))
     with InlineClient(second) as client, InlineClient(second) as other:
+        assert client("CLUSTER SLOTS")
+        take_over(first, filled.key_led_by(second))
         assert other("CLUSTER SLOTS")
         assert not other(command)  # it knows the new masters
         assert "Slots have just moved" in client(command)
