@@ -9,6 +9,7 @@ from respkv.commands.table import resolve
 from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
 from respkv.replica.client import BlockedCallHandle, Client
+from respkv.replica.delays import PeerClocks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.node_storage import NodeStorage
 from respkv.replica.recovery import recovering_replica
@@ -50,6 +51,7 @@ class OneVoter(Clock):
         """`follower`, if given, is a second voter that grants its vote and then stays silent."""
         self.rng = SeededRng(1)
         self.notifier = self
+        self.peer_clocks = PeerClocks()
         self.now = 1_700_000_000_000
         self.disk = disk
         self.storage = NodeStorage(disk, "data")

@@ -17,9 +17,11 @@ from respkv.consensus.messages import (
 from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.protocol.forward import (
+    MISSING,
     RESENT_AFTER_TICKS,
     UNPACED_MAX,
     Forward,
+    ForwardAnswer,
     Origin,
     with_origin,
 )
@@ -204,6 +206,10 @@ def test_the_leader_does_not_wait_for_batches_abandoned_for_a_snapshot() -> None
     node.forwarded()  # out of sequence, so the leader drops it
     for _ in range(RESENT_AFTER_TICKS):
         node.tick()
+    assert numbers(node.forwarded())[0] == 1  # probes
+    answer = ForwardAnswer(LEADER, 1, node.term, 1, 1, MISSING, b"")
+    answer.epoch = 1
+    node.replica.handle_forward_answer(answer)
     batches = node.forwarded()
     assert numbers(batches) == list(range(1, UNPACED_MAX + 2))
     node.append(*batches)

@@ -265,6 +265,7 @@ class Forwarder:
         """Refuse the batches of all nodes that wait behind a script, now that it counts as busy."""
         busy = replica.refusals.busy
         waiting, self.arrived = self.arrived, []
+        self._proposals.postpone_behind_running()
         for batch in self._proposals.sealed:
             if batch.state != QUEUED:
                 continue

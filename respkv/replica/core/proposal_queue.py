@@ -1,6 +1,6 @@
 """The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
 
-from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, Batch
+from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch
 
 
 class ProposalQueue:
@@ -97,6 +97,24 @@ class ProposalQueue:
             self.pending_bytes -= batch.payload_bytes
             for part in reversed(parts):
                 self._insert(position, part)
+
+    def postpone_behind_running(self) -> None:
+        """Move the queued items of the running batch's clients back to the current batch."""
+        running = [batch for batch in self.sealed if batch.state == RUNNING]
+        clients = {item[0] for batch in running for item in batch.items if item[0] is not None}
+        current = self.current
+        for batch in reversed(self.sealed):
+            moved = [item for item in batch.items if item[0] in clients]
+            if batch.state != QUEUED:
+                clients -= {item[0] for item in moved}  # their earlier items must stay ahead
+            elif moved:
+                batch.items = [item for item in batch.items if item[0] not in clients]
+                current.items = moved + current.items
+                current.is_speculative = True  # its payload lacks them
+                current.since, current.began_ms = batch.since, batch.began_ms
+        for client, *_ in current.items:
+            if client is not None:
+                client.batch_serial = current.serial
 
     def take_refused(self) -> list[Batch]:
         """Take the items that need not wait for the batches ahead, which may run a long script.
