@@ -94,7 +94,7 @@ class ClusterView:
         self.shown: list[int] = [0] * partitions
         self.voters: list[tuple[int, ...]] = [()] * partitions
         self.preferred: list[int] = [0] * partitions  # the preferred leader of each partition
-        # False once this node has given up its leadership on request, until it leads again.
+        # False in replicated mode, where there is nothing to balance.
         self.reclaims_leadership = True
         self.new_children: set[int] = set()  # split off, and with no leader of their own yet
         self.layout = Layout(partitions)

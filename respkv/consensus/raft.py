@@ -5,6 +5,7 @@
 only after the write is durable), applies up to `commit_index`, and calls `persisted`.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from respkv.clock import Rng
@@ -99,6 +100,8 @@ class Raft:
         self.notice_limit: int = UNLIMITED
         self._withheld: list[int] = []  # see `withhold_notices`
         self.drains_before_transfer = False  # the caller must act on its entries before a successor
+        # Called once the target of a transfer has caught up, and again until it returns True.
+        self.prepare_transfer: Callable[[], bool] | None = None
         self.transferred_term = 0  # the last term in which this member asked another to take over
         self.awaiting_followers: set[int] = set()  # those that get a notice of every commit
         self._transfer_to = 0  # the target of a pending leadership transfer
@@ -308,6 +311,11 @@ class Raft:
             self._transfer_to = to
             self._transfer_ticks = 0
 
+    @property
+    def has_transfer(self) -> bool:
+        """Whether a leadership transfer has been started, and is neither decided nor abandoned."""
+        return self._transfer_to != 0 or self.is_transferring
+
     def ask_for_transfer(self) -> None:
         """Ask the leader to transfer leadership to this follower."""
         if self.role == FOLLOWER and self.leader_id:
@@ -322,6 +330,10 @@ class Raft:
             and progress.match >= self.commit_index  # the target is acknowledging recent appends
             and progress.next > self.log.last_index
         ):
+            prepare = self.prepare_transfer
+            if not (self.is_transferring or prepare is None or prepare()):
+                self._transfer_ticks = 0
+                return
             self.is_transferring = True
             if self._transfer_ticks < DRAIN_TICKS_MAX and (
                 self._withheld

@@ -180,7 +180,7 @@ class Group:
     def wait_until_healthy(self, seconds: float = TIMEOUT_SECONDS) -> None:
         """Wait until all partitions have leaders: the preferred ones, if no fault is active.
 
-        After SENTINEL FAILOVER any leader will do, as the preferred one does not take over again.
+        In replicated mode any leader will do, as the preferred one does not take over again.
         """
 
         def is_healthy(views: Views) -> bool:

@@ -23,6 +23,7 @@ from respkv.node.cluster_service import Standalone
 from respkv.node.damage_watch import DamageWatch
 from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
+from respkv.node.frontend.draining import ClientDrain, take_no_commands
 from respkv.node.frontend.timeouts import close_due
 from respkv.node.host.memory_limit import HostMemory, MemoryLimit
 from respkv.node.info.stats import take_sample
@@ -30,6 +31,7 @@ from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
 from respkv.node.process_service import SavedFile
+from respkv.node.replicated.write_hold import DRAIN_MS
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.loop import Loop
 from respkv.node.runtime.no_peers import NoPeers
@@ -421,16 +423,24 @@ class LifeCycle:
     # --- stopping ----------------------------------------------------------------------------
 
     def ending_service(self) -> Waits:
-        """Transfer leadership, stop listening, let proposals commit, and close the clients."""
+        """Transfer leadership, take no more commands, answer those in flight, and close clients."""
         node, runtime = self.node, self._runtime
         self.is_stopping = True
         if self.cluster is not None and not node.loading:
-            yield from self.cluster.leadership_transfer.before_stop()
+            if not node.in_cluster_mode:  # it has no redirects to give
+                self._close_listeners()
+                take_no_commands(node)
+            yield from self.cluster.leadership_transfer.before_stop(
+                lambda: DRAIN_MS if node.transfer_pause.active else 0
+            )
             yield from redirect_clients_before_stop(node, self.cluster.partitions.router)
         self._close_listeners()
+        take_no_commands(node)
         while self._disk_space.is_filling:
             yield STOPPING_POLL_SECONDS
         deadline_ms = runtime.monotonic_ms() + LAST_WRITES_MS
+        if not node.loading:
+            yield from ClientDrain(node).waits()
         while (
             not (node.loading or runtime.log_writer.idle) and runtime.monotonic_ms() < deadline_ms
         ):

@@ -152,6 +152,9 @@ class Node:
         self.pause = Pause(loop, runtime.now_ms, self._pause_changed)
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.stalls = Stalls(runtime, self.clients)
+        self.transfer_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
+        self.stop_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
+        self.pauses = [self.stop_pause, self.sharding_pause, self.transfer_pause, self.pause]
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
         self.fsync_checks = FsyncChecks(
             runtime, loop, self.replicas, self._reachable_peers, self._call_peers
@@ -325,7 +328,8 @@ class Node:
         self.router.forget(client)
         self.tracking.disable(client)
         self.pubsub.forget(client)
-        self.pause.forget(client)
+        for pause in self.pauses:
+            pause.forget(client)
         self.monitors.forget(client)
         self.replication_waits.forget(client)
         self._closing_when_answered.pop(client.id, None)
@@ -335,13 +339,12 @@ class Node:
         """Recompute `guarded`, which turns the dispatcher's fast path off.
 
         Each command needs individual checks while the node is loading, while its ACL is unverified,
-        during CLIENT PAUSE or backpressure from indexing, and while a client runs MONITOR.
+        during a pause or backpressure from indexing, and while a client runs MONITOR.
         """
         self.guarded = (
             self.loading
             or self.users.acl_unverified
-            or self.pause.active
-            or self.sharding_pause.active
+            or any([pause.active for pause in self.pauses])
             or self.throttles_indexed
             or len(self.monitors) > 0
         )
@@ -389,10 +392,10 @@ class Node:
         """
         if self.loading and not command.flags & LOADING:
             raise CommandError(self.readiness.loading_error)
-        pause = self.sharding_pause if self.sharding_pause.active else self.pause
-        return pause.hold_if_paused(client, command, writes) or (
-            writes and self.throttles_indexed and self.search.holds_write(client, command, argv)
-        )
+        for pause in self.pauses:
+            if pause.hold_if_paused(client, command, writes):
+                return True
+        return writes and self.throttles_indexed and self.search.holds_write(client, command, argv)
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
         if isinstance(client, PartitionClient):

@@ -124,7 +124,7 @@ class Process(LifeCycle):
 
     def on_leader_changed(self) -> None:
         """Notify Sentinel clients of a new leader."""
-        self._sentinel.announce_switch()
+        self._sentinel.publish_events()
 
     def on_cut_off(self) -> None:
         """Close the Sentinel subscribers, because the node has lost its quorum."""

@@ -256,6 +256,15 @@ class Replica(ProposalPath):
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
         self._blocked.client_closed(self, client)
 
+    def suspend_blocked(self) -> bool:
+        """Keep pushes from serving this node's blocked calls; return whether that holds yet."""
+        return self._blocked.suspend(self)
+
+    def resume_blocked(self) -> None:
+        """End `suspend_blocked`."""
+        self._blocked.resume(self)
+        self.log_writer.touch(self)
+
     @property
     def is_settled(self) -> bool:
         """Whether every command that this replica has accepted is applied."""

@@ -38,6 +38,10 @@ class End(asyncio.Transport):
         if data and not self._is_closed:
             self._send(bytes(data))
 
+    def write_eof(self) -> None:
+        """Send EOF to the other end, and go on reading."""
+        self._send(b"")
+
     def close(self) -> None:
         """Stop reading, and send EOF to the other end."""
         if not self._is_closed:

@@ -33,6 +33,7 @@ _ANONYMOUS_MAPPING: Final = re.compile(
     rb"^(\w+)-\w+ rw-p 0+ 00:00 0 .*\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)", re.MULTILINE
 )
 _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
+_SIOCOUTQNSD: Final = 0x894B
 
 
 class Linux(Posix):
@@ -66,6 +67,12 @@ class Linux(Posix):
 
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def unsent_bytes(self, fd: int) -> int:
+        try:
+            return int.from_bytes(fcntl.ioctl(fd, _SIOCOUTQNSD, bytes(4)), sys.byteorder)
+        except (OSError, ValueError):  # it is closed, or a Unix socket
+            return 0
 
     def may_map(self, path: str) -> bool:
         status = ctypes.create_string_buffer(512)  # struct statfs begins with the type

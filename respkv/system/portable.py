@@ -127,6 +127,10 @@ class System(ABC):
         """Return the `pass_fds` that let a child process inherit a descriptor, if supported."""
         return []
 
+    def unsent_bytes(self, fd: int) -> int:
+        """Return how much output the kernel has yet to send on a TCP socket; 0 if unknown."""
+        return 0
+
     def files_max(self) -> int:
         """Return how many files and sockets this process may have open."""
         return SELECTED_FILES_MAX

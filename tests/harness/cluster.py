@@ -126,6 +126,7 @@ class Cluster(Generic[NodeType]):
     """Nodes in cluster mode."""
 
     nodes: list[NodeType]
+    is_sharded = True
 
     def running(self) -> list[NodeType]:
         """Return the nodes whose process exists."""
@@ -157,7 +158,7 @@ class Cluster(Generic[NodeType]):
         """Wait until nothing changes any more unless the test causes it.
 
         Every running node has loaded, is linked with the others and has stored the topology. No
-        replica moves, and each partition is led by its preferred leader if that is running.
+        replica moves. In cluster mode, each preferred leader that is running leads its partitions.
         """
         self._wait(lambda: not self._unsettled(), self._unsettled)
 
@@ -179,6 +180,8 @@ class Cluster(Generic[NodeType]):
         memberships = [json.loads(node.membership_file()) for node in running]
         if not is_topology_stable(memberships):
             return "the topology is not stored everywhere, or replicas move"
+        if not self.is_sharded:
+            return ""
         ports = {each["node_id"]: n.port for each, n in zip(memberships, running, strict=True)}
         for slot, node_id in preferred_leaders(memberships[0]):
             leader = next(port for first, last, port in leaders if first <= slot <= last)

@@ -45,6 +45,7 @@ class TlsTransport:
         self._is_open = False
         self._has_failed = False
         self._has_eof = False  # EOF was received
+        self._has_sent_eof = False
         self._deadline: asyncio.TimerHandle | None = None
 
     # --- protocol interface, called by the socket transport ----------------------------------
@@ -58,6 +59,8 @@ class TlsTransport:
 
     def data_received(self, data: bytes) -> None:
         """Advance the handshake, or decrypt and deliver the data."""
+        if self._has_sent_eof:
+            return
         self._incoming.write(data)
         if self._is_open:
             self._read()
@@ -115,10 +118,20 @@ class TlsTransport:
     def close(self) -> None:
         """Send close_notify and close after buffered data, without waiting for a response."""
         if not self.socket_transport.is_closing():
+            self._send_close_notify()
+            self.socket_transport.close()
+
+    def write_eof(self) -> None:
+        """Send close_notify and EOF after buffered data. Further input is discarded."""
+        self._send_close_notify()
+        self.socket_transport.write_eof()
+
+    def _send_close_notify(self) -> None:
+        if not self._has_sent_eof:
+            self._has_sent_eof = True
             with contextlib.suppress(ssl.SSLError):
                 self._ssl.unwrap()
             self._flush()
-            self.socket_transport.close()
 
     def abort(self) -> None:
         """Close at once."""

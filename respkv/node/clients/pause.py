@@ -24,7 +24,7 @@ class Pause:
         return len(self._waiting)
 
     def begin(self, ends_ms: int, everything: bool) -> None:
-        """Pause writes, or with `everything` all commands, until `ends_ms` (Unix milliseconds)."""
+        """Pause writes, or with `everything` all commands, until `now_ms` reaches `ends_ms`."""
         self._ends_ms = max(self._ends_ms, ends_ms) if self.active else ends_ms
         self._all = everything or (self.active and self._all)
         self.active = True

@@ -263,6 +263,10 @@ class Session(Client):
         """Send the replies that are ready, then close."""
         raise NotImplementedError
 
+    def end_output(self) -> None:
+        """Send the replies that are ready and then EOF, and discard input until `close_now`."""
+        self.close_now()
+
     def abort(self) -> None:
         """Close at once, and discard unsent output."""
         raise NotImplementedError

@@ -80,6 +80,8 @@ from respkv.node.replicated.broadcast import Broadcaster
 from respkv.node.replicated.cluster_mode import configure_cluster_mode, route_clients
 from respkv.node.replicated.failover import ManualFailover
 from respkv.node.replicated.peer_relay import PeerRelay
+from respkv.node.replicated.sentinel.promotion import PromotionNotice
+from respkv.node.replicated.write_hold import WriteHold
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.split.children import Children
 from respkv.node.split.leader import SplitLeader
@@ -117,7 +119,9 @@ class ClusterCoordinator:
     health: HealthMonitor
     sharding: Sharding
     _children: Children
-    _failover: ManualFailover  # only in replicated mode
+    _failover: ManualFailover  # only in replicated mode, as are the next two
+    _write_hold: WriteHold
+    _promotion: PromotionNotice
     _settings_sync: SettingsSync
 
     def __init__(
@@ -505,6 +509,7 @@ class ClusterCoordinator:
             return
         self._broadcaster = None
         configure_cluster_mode(node)
+        self._write_hold.stop()
         node.replica.end_forwarding()
         broadcaster.stop()
         self._relay.end_ordering()
@@ -575,6 +580,9 @@ class ClusterCoordinator:
         self._broadcaster = Broadcaster(node, partitions, calls, self.membership.starts)
         self._relay.begin_ordering()
         self._failover = ManualFailover(partitions)
+        self._write_hold = WriteHold(node, partitions.replicas[0])
+        self._promotion = PromotionNotice(node)
+        self.view.reclaims_leadership = False
         return partitions.replicas[0]
 
     def joining_nodes(self) -> list[Member]:
@@ -593,6 +601,7 @@ class ClusterCoordinator:
         if self._broadcaster is not None:
             self._broadcaster.tick()
             self._failover.tick()
+            self._promotion.tick()
             self.sharding.counts.tick()
             peers_answer = self.view.semantics >= CLIENT_ADVICE_SEMANTICS
             self.node.library_warnings.tick(self.reachable_peers, peers_answer)

@@ -759,6 +759,17 @@ class Connection(Dispatcher):
         self.node.end_blocking(self)
         self._close_transport()
 
+    def end_output(self) -> None:
+        self.send_replies()
+        self.closing, self._writer = True, None
+        if not (self._is_lost or self._transport.is_closing()):
+            if self._read_pause_reasons:
+                self._transport.resume_reading()
+            try:
+                self._transport.write_eof()
+            except OSError:  # the client has reset the connection
+                self.abort()
+
     def abort(self) -> None:
         self.closing = True
         self.node.end_blocking(self)

@@ -554,7 +554,7 @@ class Dispatcher(Session):
     @property
     def is_reported_blocked(self) -> bool:
         node = self.node
-        is_paused = node.pause.holds(self) or node.sharding_pause.holds(self)
+        is_paused = any([pause.holds(self) for pause in node.pauses])
         return self.blocked is not None or is_paused or node.replication_waits.has(self)
 
     def unblocked(self) -> None:

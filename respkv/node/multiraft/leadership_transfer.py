@@ -1,6 +1,7 @@
 """Transfers leadership away from this node before it stops, and while its disk is unusable."""
 
 import logging
+from collections.abc import Callable
 from typing import Final
 
 from respkv.consensus.raft import LEADER
@@ -33,8 +34,8 @@ class LeadershipTransfer:
         self._problem_ticks = 0
         self._has_warned = False
 
-    def before_stop(self) -> Waits:
-        """Transfer all leadership before shutdown, for at most `TRANSFER_MS`."""
+    def before_stop(self, extra_ms: Callable[[], int]) -> Waits:
+        """Transfer all leadership before shutdown, for at most `TRANSFER_MS` plus `extra_ms()`."""
         self._is_stopping = True
         for replica in self._partitions.groups.values():
             replica.raft.may_lead = False
@@ -43,7 +44,9 @@ class LeadershipTransfer:
                 replica.end_script()
         now_ms = self._runtime.monotonic_ms
         deadline_ms, steps = now_ms() + TRANSFER_MS, 0
-        while now_ms() < deadline_ms and self._transfer_leadership(steps // TRANSFER_STEPS):
+        while now_ms() < deadline_ms + extra_ms() and self._transfer_leadership(
+            steps // TRANSFER_STEPS
+        ):
             steps += 1
             yield TRANSFER_STEP_SECONDS
 

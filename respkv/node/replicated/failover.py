@@ -2,7 +2,7 @@
 
 Any node accepts the request, and passes it to the leader together with the term. The leader acts
 only in that term, so a request that is late or was made at several nodes causes one failover.
-A preferred leader does not take the leadership back afterwards, which would undo the failover.
+`write_hold.py` keeps the transfer from doubling the writes that clients resend.
 """
 
 import logging
@@ -66,8 +66,6 @@ class ManualFailover:
     def tick(self) -> None:
         """Continue a failover with the next follower, or end it."""
         if not self._term:
-            if self._replica.leads:
-                self._view.reclaims_leadership = True
             return
         self._ticks += 1
         if self._replica.raft.term != self._term:
@@ -95,13 +93,12 @@ class ManualFailover:
         lags, unresponsive = raft.lags(), raft.unresponsive_peers()
         self._candidates = sorted(
             [number for number in self._voters_up() if number in lags],
-            # The preferred leader would take the leadership from any other successor.
+            # Up to 0.5.0, the preferred leader takes the leadership from any other successor.
             key=lambda number: (number in unresponsive, number != view.preferred[0], lags[number]),
         )
         if self._candidates:
             logger.warning("transferring the leadership, as SENTINEL FAILOVER requested")
             self._term, self._ticks = raft.term, 0
-            view.reclaims_leadership = view.preferred[0] != view.own_number
             self._transfer()
 
     def _transfer(self) -> None:

@@ -29,8 +29,10 @@ class BlockedClients:
 
     The call of a client that `is_blocked` is in `_calls` while it is blocked in the keyspace, and
     in `_reblocking` from when it is dropped until its resubmitted command is applied; never in
-    both. Only an applied entry, a refusal or a withdrawal answers a call, never a local timer:
-    otherwise a later push could pop an element for a client that already has its reply.
+    both, and in neither while it is in `_suspended`.
+
+    Only an applied entry, a refusal or a withdrawal answers a call, never a local timer: otherwise
+    a later push could pop an element for a client that already has its reply.
 
     As the leader, this class also drops the calls of nodes that are unreachable or unresponsive.
     """
@@ -40,6 +42,8 @@ class BlockedClients:
         self._proposals = proposals
         self._calls: dict[BlockedCallId, BlockedClientCall] = {}
         self._reblocking: dict[Client, BlockedClientCall] = {}
+        self._suspended: list[BlockedClientCall] | None = None  # None unless `suspend` is in effect
+        self._suspending: set[BlockedCallId] = set()  # the calls whose drop has been logged
         self._closed_calls: list[BlockedCallId] = []  # stay in `_calls` until the next tick
         self._unlogged_unblocks: list[tuple[Command, Argv]] = []  # their batch got no entry
         self._token_count = 0
@@ -231,20 +235,41 @@ class BlockedClients:
                     replica.raft.broadcast_commit()  # the call's client waits on a follower
                     replica.log_writer.touch(replica)
                 continue
-            if was_dropped(reply) and not replica.redirects:
-                left_ms = (
-                    call.deadline_ms - replica.runtime.monotonic_ms() if call.timeout_ms else 0
-                )
-                if not call.reason and (left_ms > 0 or not call.timeout_ms):
-                    self._reblock(replica, call, left_ms)
-                    continue
-                reply = unblock_reply(call.reason or b"TIMEOUT")
-            elif replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
-                leader = replica.raft.leader_id
-                reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
-            self._finish_call(call, reply)
-            replica.reply_all(call.client, [reply])
+            self._answer_call(replica, call, reply)
         replica.keyspace.blocked.answered.clear()
+
+    def _answer_call(self, replica: ReplicaBase, call: BlockedClientCall, reply: Reply) -> None:
+        if was_dropped(reply) and not replica.redirects:
+            left_ms = call.deadline_ms - replica.runtime.monotonic_ms() if call.timeout_ms else 0
+            if not call.reason and (left_ms > 0 or not call.timeout_ms):
+                self._reblock(replica, call, left_ms)
+                return
+            reply = unblock_reply(call.reason or b"TIMEOUT")
+        elif replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
+            leader = replica.raft.leader_id
+            reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
+        self._finish_call(call, reply)
+        replica.reply_all(call.client, [reply])
+
+    def suspend(self, replica: ReplicaBase) -> bool:
+        """Drop this node's calls from the keyspace until `resume`; their clients go on waiting.
+
+        Call this until it returns True. From then on, no push can serve one of those calls.
+        """
+        if self._suspended is None:
+            self._suspended = []
+        for call_id in list(self._calls):
+            if call_id not in self._suspending and not replica.redirects:
+                self._suspending.add(call_id)
+                self._log_unblock(replica, call_id[0], call_id[1], b"LOST")
+        return not (self._calls or self._reblocking)
+
+    def resume(self, replica: ReplicaBase) -> None:
+        """Block the suspended calls again, or answer those that have ended meanwhile."""
+        calls, self._suspended = self._suspended or [], None
+        self._suspending.clear()
+        for call in calls:
+            self._answer_call(replica, call, unblock_reply(b"LOST"))
 
     def _finish_call(self, call: BlockedClientCall, reply: Reply) -> None:
         call.answered(reply)
@@ -259,6 +284,9 @@ class BlockedClients:
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
         """Resubmit a call that was dropped by a leader change or as that of a lost node."""
         call.call_id = None
+        if self._suspended is not None:
+            self._suspended.append(call)
+            return
         self._reblocking[call.client] = call
         argv = call.reblock_argv()
         command = lookup(argv[0])

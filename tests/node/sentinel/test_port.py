@@ -109,7 +109,7 @@ def test_client_with_one_tls_setting_finds_the_master_by_name(tmp_path: Path, po
 
 
 @pytest.mark.system
-def test_every_node_announces_every_switch_with_the_address_that_it_gives_out(
+def test_every_node_announces_switches_and_failures_with_the_address_that_it_gives_out(
     tmp_path: Path,
 ) -> None:
     ports = [listening_port() for _ in range(3)]
@@ -126,6 +126,19 @@ def test_every_node_announces_every_switch_with_the_address_that_it_gives_out(
         announced = {subscriber.reply()[2] for subscriber in subscribers}
         new = cluster.leader()
         assert announced == {b"mymaster localhost %d localhost %d" % (old.port, new.port)}
+
+        subscribers.pop(cluster.nodes.index(old))
+        with connect(ports[cluster.nodes.index(new)]) as watcher:
+            watcher("PSUBSCRIBE *")
+            text = (
+                f"slave localhost:{old.port} localhost {old.port} @ mymaster localhost {new.port}"
+            )
+            old.kill()
+            assert watcher.reply()[2:] == [b"+sdown", text.encode()]
+            cluster.start(old)
+            assert watcher.reply()[2:] == [b"-sdown", text.encode()]
+        subscribers.append(stack.enter_context(connect(ports[cluster.nodes.index(old)])))
+        subscribers[-1]("SUBSCRIBE +switch-master")
 
         new.call("CONFIG", "SET", "cluster-announce-hostname", "moved.invalid")
         announced = {subscriber.reply()[2] for subscriber in subscribers}

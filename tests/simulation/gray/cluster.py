@@ -181,7 +181,7 @@ class GrayCluster(Cluster):
         self.settle()
 
     def settle(self) -> None:
-        """Wait until the running nodes are ready, and the preferred leaders lead."""
+        """Wait until the running nodes are ready, and in cluster mode preferred leaders lead."""
         self.wait(self._is_settled, SETTLE_MS, "the cluster has not settled")
 
     def _is_settled(self) -> bool:
@@ -196,7 +196,11 @@ class GrayCluster(Cluster):
                 return False
             number = leaders[0].node_id
             preferred = self.nodes[self.machine_of[running[0].member.view.preferred[partition]]]
-            if preferred in running and preferred.number != number:
+            if (
+                preferred in running
+                and preferred.node.in_cluster_mode
+                and preferred.number != number
+            ):
                 return False
             if any(node.member.view.live_leader(partition) != number for node in running):
                 return False

@@ -168,6 +168,10 @@ class SimulatedConnection:
         """Return whether the connection no longer accepts writes."""
         return not self.open
 
+    def write_eof(self) -> None:
+        """Close, as the client does when it reads EOF."""
+        self.close()
+
     def pause_reading(self) -> None:
         """Do nothing: the server's connection buffers data that still arrives."""
 

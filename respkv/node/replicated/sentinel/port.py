@@ -27,7 +27,7 @@ class SentinelPort:
         self._node = node
         self._sessions: dict[int, SentinelSession] = {}
         self._ids = count(1)
-        self._masters: list[Instance | None] = []  # at the last tick, without and with TLS
+        self._instances: list[Instance | None] = []  # at the last tick, without and with TLS
         self._ports = ListeningPorts(self._accept, "--sentinel-port or --bind")
 
     def listen(self) -> None:
@@ -45,18 +45,19 @@ class SentinelPort:
         self._ports.close()
 
     def tick(self) -> None:
-        """Announce a switch that no election has caused: the leader is back, or has a new address."""
+        """Announce what no election has caused: a node is down, is back, or has a new address."""
         if self._node.config["sentinel-port"]:
             endpoints = ClientEndpoint(""), ClientEndpoint("", has_tls=True)
-            masters = [MonitoredGroup(self._node, endpoint).master for endpoint in endpoints]
-            if masters != self._masters:
-                self._masters = masters
-                self.announce_switch()
+            groups = [MonitoredGroup(self._node, endpoint) for endpoint in endpoints]
+            instances = [each for group in groups for each in (group.master, *group.replicas)]
+            if instances != self._instances:
+                self._instances = instances
+                self.publish_events()
 
-    def announce_switch(self) -> None:
-        """Publish +switch-master to the subscribers for which the master's address has changed."""
+    def publish_events(self) -> None:
+        """Send all subscribers the events that they are due."""
         for session in list(self._sessions.values()):
-            session.announce_switch()
+            session.publish_events()
 
     def close_subscribers(self) -> None:
         """Close subscribers so that they try another node: this one would miss a failover."""

@@ -124,8 +124,8 @@ class SentinelSession:
         if self._subscriptions:
             self._transport.close()
 
-    def announce_switch(self) -> None:
-        """Publish +switch-master to a subscriber, if the master's address has changed."""
+    def publish_events(self) -> None:
+        """Send a subscriber the events that it is due."""
         if self._subscriptions:
             self._send(*self._subscriptions.messages(self._group()))
 
@@ -155,7 +155,7 @@ class SentinelSession:
             raise CommandError(b"NOAUTH Authentication required.")
         if name in (b"SUBSCRIBE", b"PSUBSCRIBE"):
             if not self._subscriptions:
-                self._subscriptions.note_master(self._group())
+                self._subscriptions.note_nodes(self._group())
             self._send(*self._subscriptions.subscribe(name, argv[1:]))
         elif name in (b"UNSUBSCRIBE", b"PUNSUBSCRIBE"):
             self._send(*self._subscriptions.unsubscribe(name, argv[1:]))

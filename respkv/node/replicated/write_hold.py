@@ -1,0 +1,138 @@
+"""Holds the writes of a leader's own clients around a planned leadership transfer.
+
+At +switch-master, Sentinel clients close their connections to the old leader, and resend their
+unanswered commands. So none of those may take effect through the old leader. No node can announce
+a successor before Raft sends TIMEOUT_NOW, which therefore waits for the writes in flight.
+"""
+
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.replica.replica import Replica
+from respkv.steps import Waits
+
+logger = logging.getLogger("respkv")
+
+POLL_MS: Final = 5
+DRAIN_MS: Final = 2_000  # for the writes in flight; after this the transfer goes ahead
+READING_MS: Final = 50  # for clients to read their last replies
+ELECTION_MS: Final = 2_000  # for a successor to take over
+CLOSING_MS: Final = 500  # for clients to learn of the successor, and close
+CLOSING_WITHOUT_SENTINEL_MS: Final = 100  # if no node publishes +switch-master
+HOLD_MS_MAX: Final = 60_000  # of the pause, which the phases above end much sooner
+
+
+class WriteHold:
+    """Pauses writes and blocked calls from before a transfer until clients have seen its result."""
+
+    def __init__(self, node: Node, replica: Replica) -> None:
+        self._node = node
+        self._replica = replica
+        self._term = 0  # the term that the transfer is to end; 0: nothing is held
+        self._is_drained = False
+        replica.raft.prepare_transfer = self._prepare
+
+    def stop(self) -> None:
+        """Release everything, as the node leaves replicated mode."""
+        self._replica.raft.prepare_transfer = None
+        if self._term:
+            self._term = 0
+            self._replica.resume_blocked()
+            self._node.call_soon(self._node.transfer_pause.end)  # once there is a router
+
+    def _prepare(self) -> bool:
+        """Begin to hold writes if necessary, and return whether the transfer may go ahead."""
+        node, raft = self._node, self._replica.raft
+        if not raft.accepts_transfer or self._replica.poison.halted_before:
+            return True  # this node has failed, and cannot answer its writes
+        if self._term != raft.term:
+            self._term, self._is_drained = raft.term, False
+            node.transfer_pause.begin(node.runtime.monotonic_ms() + HOLD_MS_MAX, everything=False)
+            node.runtime.run_waits(self._holding(raft.term))
+        return self._is_drained
+
+    def _holding(self, term: int) -> Waits:
+        for seconds in self._phases(term):
+            yield seconds
+            if self._term != term:
+                return  # stopped, or replaced by the hold of a later term
+        self._release()
+
+    def _phases(self, term: int) -> Waits:
+        node, replica, raft = self._node, self._replica, self._replica.raft
+        yield 0  # leave Raft's call first
+        if node.clients:
+            writes = _WritesInFlight(replica, list(node.clients.values()))
+            yield from self._waiting(DRAIN_MS, lambda: writes.are_answered() or not replica.leads)
+            if replica.leads and not writes.are_answered():
+                logger.warning(
+                    "transferring the leadership although some replies are still outstanding: "
+                    "a client that resends its commands may apply them twice"
+                )
+            yield READING_MS / 1000
+        self._is_drained = True
+        replica.log_writer.touch(replica)
+        yield from self._waiting(
+            ELECTION_MS,
+            lambda: replica.applied_term > term or (raft.term == term and not raft.has_transfer),
+        )
+        if raft.term != term:
+            yield self._closing_ms() / 1000
+            yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
+            for client in list(node.clients.values()):
+                if node.transfer_pause.holds(client) and client.poll_closed():
+                    client.close_now()
+
+    def _waiting(self, limit_ms: int, is_over: Callable[[], bool]) -> Waits:
+        now_ms = self._node.runtime.monotonic_ms
+        deadline_ms = now_ms() + limit_ms
+        while not is_over() and now_ms() < deadline_ms:
+            yield POLL_MS / 1000
+
+    def _closing_ms(self) -> int:
+        cluster = self._node.cluster
+        has_sentinel = self._node.config["sentinel-port"] or (
+            cluster is not None and any(map(cluster.sentinel_port, cluster.view.reachable_peers()))
+        )
+        return CLOSING_MS if has_sentinel else CLOSING_WITHOUT_SENTINEL_MS
+
+    def _release(self) -> None:
+        self._term = 0
+        if not self._node.stop_pause.active:
+            self._replica.resume_blocked()
+        self._node.transfer_pause.end()
+
+
+class _WritesInFlight:
+    """What clients have submitted so far. They need not become idle, as they may go on reading."""
+
+    def __init__(self, replica: Replica, clients: list[Session]) -> None:
+        self._replica = replica
+        self._clients = clients
+        self._last_serials: dict[Session, int] = {}  # known once a client's writes are in batches
+        for client in clients:
+            if client.barriers:
+                client.hold(partial(self._note_batch, client))
+            else:
+                self._note_batch(client)
+
+    def are_answered(self) -> bool:
+        """Return whether all replies are sent, and no blocked call can be served any more."""
+        self._clients = [each for each in self._clients if not self._is_answered(each)]
+        return self._replica.suspend_blocked() and not self._clients
+
+    def _note_batch(self, client: Session) -> None:
+        self._last_serials[client] = client.batch_serial
+
+    def _is_answered(self, client: Session) -> bool:
+        serial = self._last_serials.get(client)
+        return client.closing or (
+            serial is not None
+            and serial <= self._replica.proposals.done_serial
+            and not client.awaited_message
+            and not (client.written_index and client.output_bytes())
+        )
