@@ -78,7 +78,7 @@ class DevCluster(Process):
         return result.stdout
 
     def wait_settled(self) -> None:
-        """Wait until all nodes see each partition led by its preferred leader.
+        """Wait until all nodes see each partition led: in cluster mode, by its preferred leader.
 
         `ready` only means that every slot has some leader; a node that started late gets its share later.
         """
@@ -96,6 +96,7 @@ class DevCluster(Process):
                 return False
             return all(
                 any(first <= slot <= last for first, last in led.get(leader, []))
+                or ("--replicated" in self._options and any(led.values()))
                 for slot, leader in preferred
             )
 

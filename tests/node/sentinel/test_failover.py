@@ -117,7 +117,7 @@ def test_the_old_leader_serves_the_clients_that_stay_and_pops_nothing_for_the_ot
     assert writer.reply() == 1
 
 
-def test_writes_go_on_if_no_follower_takes_over(cluster) -> None:
+def test_writes_resume_if_no_follower_takes_over(cluster) -> None:
     leader = cluster.leader()
     for node in cluster.followers():
         node.machine.node.replica.raft.accepts_transfer = False  # as with a full disk
