@@ -97,6 +97,7 @@ def test_a_node_gives_up_the_writes_that_the_others_have_lost(saves, restarts):
             node.kill()
             node.launch()
         cluster.heal()
+        wait_until(lambda: local_value(node, "key") == b"synced")  # once it has the snapshot
         assert [local_value(each, "key") for each in cluster.nodes] == [b"synced"] * 3
         had_applied_them = saves or not restarts
         assert ("have lost acknowledged writes" in node.log_text()) == had_applied_them
