@@ -4,7 +4,7 @@ Where Redis has the same error, the text is that of redis-server 7.0.15. Raise a
 time: an instance stored in a module constant would grow its traceback on every raise.
 """
 
-from typing import ClassVar, Final
+from typing import ClassVar, Final, TypeVar
 
 # The only way out once a majority of some Raft group has lost its data; follows a comma or colon.
 LOST_QUORUM_ADVICE: Final = (
@@ -21,6 +21,17 @@ _PHRASES_OF_0_2: Final = (b"nothing was done", b"nothing of it was done")
 NO_EFFECT_PHRASES: Final = (NOT_EXECUTED, NOT_RUN, NOTHING_CHANGED, *_PHRASES_OF_0_2)
 DISCARDED: Final = b"EXECABORT Transaction discarded because of: "
 
+_Error = TypeVar("_Error", bound=BaseException)
+
+
+def drop_frames(error: _Error) -> _Error:
+    """Drop the traceback and the chained exceptions of an error that is kept, and return it.
+
+    Their frames would form a reference cycle with whatever keeps the error, and may hold files.
+    """
+    error.__traceback__ = error.__context__ = error.__cause__ = None
+    return error
+
 
 class CommandError(Exception):
     """An error reply, identical on every replica; `text` is the error line without its '-'."""
@@ -32,12 +43,8 @@ class CommandError(Exception):
         super().__init__(self.text)
 
     def without_frames(self) -> "CommandError":
-        """Drop the traceback and the chained exceptions, and return this error for use as a reply.
-
-        Their frames would form a reference cycle with the other replies, which may hold files.
-        """
-        self.__traceback__ = self.__context__ = self.__cause__ = None
-        return self
+        """Return this error for use as a reply; see `drop_frames`."""
+        return drop_frames(self)
 
 
 class InvariantViolation(Exception):

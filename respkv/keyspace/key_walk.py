@@ -4,7 +4,7 @@ import weakref
 from collections.abc import Callable
 from typing import Final
 
-from respkv.errors import TryAgain
+from respkv.errors import TryAgain, drop_frames
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.hash import has_only_expired_fields
 from respkv.keyspace.types.values import Value
@@ -121,7 +121,7 @@ class KeyWalk:
         try:
             self._visit(position)
         except RecordLost as loss:
-            self._loss = loss
+            self._loss = drop_frames(loss)
 
     def before_drop(self) -> None:
         """Keep the records of a database that is being flushed or split, as compaction no longer will."""

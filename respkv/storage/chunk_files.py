@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Final
 from zlib import crc32
 
+from respkv.errors import drop_frames
 from respkv.log.chunks import frame_chunks, read_chunks
 from respkv.log.damage import LogDamaged
 from respkv.log.files import File
@@ -55,7 +56,7 @@ def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
                 yield chunk
         return
     except LogDamaged as error:
-        damage = error.with_traceback(None)
+        damage = drop_frames(error)
     if len(copies_of(name)) == 1:
         raise damage
     try:

@@ -3,6 +3,7 @@
 import errno
 from typing import Final
 
+from respkv.errors import drop_frames
 from respkv.log.damage import LogDamaged
 from respkv.log.spares import DISK_FULL_ERRNOS
 
@@ -56,7 +57,7 @@ def shown_key(key: bytes) -> str:
 def damage_in(error: LogDamaged | OSError, path: str) -> LogDamaged:
     """Return why a read at or below `path` has failed; raise an error of no read again."""
     if isinstance(error, LogDamaged):
-        return error.with_traceback(None)
+        return drop_frames(error)
     if isinstance(error, RecordDamaged):
         return error.damage
     if isinstance(error, PermissionError) or error.errno in DISK_FULL_ERRNOS:

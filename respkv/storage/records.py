@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from xxhash import xxh32_digest
 
+from respkv.errors import drop_frames
 from respkv.log.damage import LogDamaged
 from respkv.storage.damage import DERIVED, RecordDamaged, Unreadable, is_shortage, unreadable
 from respkv.storage.volume import RECORDS, FileSet, Volume, drop_cached_pages
@@ -336,7 +337,7 @@ class Records:
         except OSError as error:
             self.is_stalled, self.stall_errno = True, error.errno or 0
             if not is_shortage(error):
-                file.volume.failure = error.with_traceback(None)
+                file.volume.failure = drop_frames(error)
 
 
 def merged(wanted: list[FileRange]) -> list[FileRange]:

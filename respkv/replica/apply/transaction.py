@@ -17,6 +17,7 @@ from respkv.errors import (
     InvariantViolation,
     LogTimeBehind,
     ScriptTooSlow,
+    drop_frames,
 )
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
@@ -69,7 +70,7 @@ def error_reply(
     if isinstance(error, RecordLost):
         if keyspace is not None and keyspace.context.applying:
             spread_loss(keyspace, argv)
-        return lost_error(error.with_traceback(None))
+        return lost_error(drop_frames(error))
     if isinstance(error, RecordUnreadable):  # never raised while a logged command runs
         return DataUnreadable()
     if isinstance(error, _RERAISED):

@@ -44,7 +44,7 @@ class Calls:
             reply = self._kept[self._next]
             self._next += 1
             if isinstance(reply, CommandError):
-                raise reply.with_traceback(None)
+                raise CommandError(reply.text)
             return reply
         if not self._keeps:
             return self._caller.call(argv)
@@ -53,7 +53,7 @@ class Calls:
         try:
             reply = self._caller.call(argv)
         except CommandError as error:
-            self._keep(error)
+            self._keep(CommandError(error.text))  # a raised error has frames that refer to `self`
             raise
         self._keep(reply)
         return reply
