@@ -36,9 +36,13 @@ def count_runs() -> Counter[str]:
 
 
 def write_list(runs: Counter[str]) -> None:
-    """Replace the stored list."""
+    """Replace the stored list. A function that is listed without `pgo` stays so while it runs.
+
+    The training has few batches, so the functions that run once a batch may not reach `RUNS`.
+    """
+    hot = {*HOT_FUNCTIONS.read_text().splitlines(), *(name for name in runs if runs[name] >= RUNS)}
     names = sorted(name for name in runs if runs[name] >= RUNS_FOR_PGO)
-    lines = [f"{name}\n" if runs[name] >= RUNS else f"{name} pgo\n" for name in names]
+    lines = [f"{name}\n" if name in hot else f"{name} pgo\n" for name in names]
     HOT_FUNCTIONS.write_text(HEADER + "".join(lines))
 
 
