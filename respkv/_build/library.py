@@ -33,8 +33,8 @@ FLAGS = (
 # Without a profile: the code layout and inlining of -O2, but not the slowest passes of -O1.
 GCC_FLAGS = (
     *("-O1", "-finline-small-functions", "-foptimize-sibling-calls", "-freorder-functions"),
-    *("-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition"),
-    *("-fno-tree-dominator-opts", "-fno-tree-pta", "-fno-dse", "-fno-ipa-modref"),
+    *("-freorder-blocks-algorithm=stc", "-freorder-blocks-and-partition", "-fpeephole2"),
+    *("-fno-tree-pta", "-fno-dse", "-fno-ipa-modref"),
     # These only save compile time.
     *("-Wno-all", "-Wno-stringop-overflow", "-ftrack-macro-expansion=0"),
     *("-fno-asynchronous-unwind-tables", "--param=ggc-min-heapsize=262144"),
