@@ -34,7 +34,7 @@ class CommandTimes:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
         return {bucket: calls for bucket, calls in enumerate(list(self.by_bucket)) if calls}
 
-    def count_duration(self, nanoseconds: int, calls: int) -> None:
+    def count_duration(self, nanoseconds: i64, calls: i64) -> None:
         """Add calls to the histogram."""
         bucket = bucket_of(nanoseconds)
         if bucket >= len(self.by_bucket):
@@ -42,9 +42,9 @@ class CommandTimes:
         self.by_bucket[bucket] += calls
 
 
-def bucket_of(nanoseconds: int) -> int:
+def bucket_of(nanoseconds: i64) -> i64:
     """Return the histogram bucket of a duration; a bucket is at most 3 % wide."""
-    shift = (nanoseconds >> 6).bit_length()
+    shift: i64 = int(nanoseconds >> 6).bit_length()
     return shift * STEPS + (nanoseconds >> shift)
 
 

@@ -1,13 +1,16 @@
 """The WAL's on-disk format: segment headers, batches and records, little-endian (see DESIGN.md)."""
 
 import struct
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
 from librt.strings import BytesWriter, write_u16_le, write_u32_le, write_u64_le
 
 from respkv.buffers import COPIED_BYTES_MAX
 from respkv.entry import Entry
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64, u64
 
 SEGMENT_MAGIC: Final = b"RESPKVW1"
 SEGMENT_HEADER: Final = struct.Struct("<8sQQQQI")  # magic number salt, size, first LSN, crc32
@@ -177,13 +180,13 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
 
 
 def pack_batch(
-    offset: int, salt: int, lsn: int, durable_lsn: int, records: list[bytes], count: int
+    offset: int, salt: "u64", lsn: int, durable_lsn: int, records: list[bytes], count: int
 ) -> bytes:
     """Encode a batch for this offset of a segment, padded to the alignment.
 
     `records` are the buffers of `count` records. Large buffers are copied only once.
     """
-    size = 0
+    size: i64 = 0
     for part in records:
         size += len(part)
     out = BytesWriter()
@@ -191,19 +194,21 @@ def pack_batch(
     write_u64_le(out, salt)
     write_u64_le(out, lsn)
     write_u64_le(out, durable_lsn)
-    write_u32_le(out, size)
+    write_u32_le(out, int(size))
     write_u32_le(out, count)
     is_short = size <= COPIED_BYTES_MAX
     if is_short:
         for part in records:
             out.write(part)
-    checksum = _crc32(out.getvalue())
+    checksum: i64 = _crc32(out.getvalue())
     if not is_short:
         for part in records:
             checksum = _crc32(part, checksum)
-    for at in range(4):
-        out[at] = BATCH_MAGIC >> 8 * at & 0xFF
-        out[4 + at] = checksum >> 8 * at & 0xFF
+    at: i64 = 0
+    while at < 4:
+        out[at] = int(BATCH_MAGIC >> 8 * at & 0xFF)
+        out[4 + at] = int(checksum >> 8 * at & 0xFF)
+        at += 1
     padding = _PADDINGS[-size % BATCH_ALIGNMENT]
     if not is_short:
         return b"".join([out.getvalue(), *records, padding])

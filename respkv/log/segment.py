@@ -3,7 +3,7 @@
 import struct
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from respkv import file_names
 from respkv.log.damage import LogDamaged, reading
@@ -20,6 +20,9 @@ from respkv.log.records import (
     unpack_batch,
     unpack_segment_header,
 )
+
+if TYPE_CHECKING:
+    from mypy_extensions import u64
 
 _PREFIX: Final = "wal-"
 _DIGITS: Final = 16
@@ -205,7 +208,7 @@ class SegmentFile:
     def __init__(self, fs: FileSystem, path: str, salt: int) -> None:
         self.fs = fs
         self.path = path
-        self.salt = salt
+        self.salt: u64 = salt  # compiled, an int this large is converted for each batch
 
 
 class BatchReader:
@@ -213,7 +216,7 @@ class BatchReader:
 
     def __init__(self, segment: SegmentFile) -> None:
         self._path = segment.path
-        self._salt = segment.salt
+        self._salt: int = segment.salt
         self._file = segment.fs.open(segment.path)
         self._size = self._file.size()
         self._window = b""

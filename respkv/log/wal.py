@@ -267,7 +267,7 @@ class Wal:
         self.written_bytes = self._records_bytes
         self._records = []
         self._records_count = self._records_bytes = 0
-        self._added = []
+        self._added.clear()
         while self._configurations:
             state, index, payload = self._configurations.pop(0)
             state.record_configuration(index, payload)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.table import INDEXED, MAY_STORE, READONLY, SCRIPT, lookup
@@ -33,11 +33,22 @@ Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
 # (client or None if no reply is due, handler, commands of that handler, database, kind, principal)
 Item = tuple[Client | None, Handler, list[Argv], int, int, Principal]
+# For a loop that needs few fields: compiled, each `Item` has all its fields checked and unpacked.
+UncheckedItem = tuple[Any, ...]
+
+# Shared by all batches but those with a follower's scripts, and never changed.
+_NO_VERSIONS: Final[list[int]] = []
+_NO_CONTINUES: Final[list[bool]] = []
 
 
 def count_commands(items: list[Item]) -> int:
     """Return the number of client commands in the items."""
-    return sum(len(item[2]) for item in items if item[0] is not None)
+    count = 0
+    for item in cast("list[UncheckedItem]", items):
+        if item[0] is not None:
+            argvs: list[Argv] = item[2]
+            count += len(argvs)
+    return count
 
 
 class Batch:
@@ -72,8 +83,8 @@ class Batch:
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
         self.sent_messages: SentMessages | None = None  # on a follower, while it is SENT
         self.messages: list[ForwardedMessage] | None = None  # on the leader, until published
-        self.versions: list[int] = []  # on the leader: the RESP version of each item's client
-        self.continues: list[bool] = []  # likewise: whether it is the previous item's client
+        self.versions = _NO_VERSIONS  # on the leader: the RESP version of each item's client
+        self.continues = _NO_CONTINUES  # likewise: whether it is the previous item's client
         self.is_announced = False  # on the leader: BEGUN was sent for it, and ENDED not yet
         self.is_probed = False  # on the leader: for cold records, before its scripts run
         self.reports_changes = False  # on the leader: one of the follower's clients is tracking
@@ -120,7 +131,11 @@ class Batch:
         """Return whether the batch needs a log entry: it is not refused, and not all LOCAL."""
         if self.state == REFUSED:
             return False
-        return self.origin is not None or any(item[4] != LOCAL for item in self.items)
+        for item in cast("list[UncheckedItem]", self.items):
+            kind: int = item[4]
+            if kind != LOCAL:
+                return True
+        return self.origin is not None
 
     def continues_client(self, position: int) -> bool:
         """Return whether an item is of the same client as the one before it."""

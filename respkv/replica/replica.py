@@ -42,7 +42,12 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.core.late_writes import drop_late_writes
-from respkv.replica.core.message_forwarding import discard_messages, drop_aborted, publish_messages
+from respkv.replica.core.message_forwarding import (
+    discard_messages,
+    drop_aborted,
+    publish_messages,
+    track_transactions,
+)
 from respkv.replica.core.proposing import ProposalPath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.prefetch import look_ahead, probe_entry
@@ -687,8 +692,7 @@ class Replica(ProposalPath):
                 return None
             self.notify_changes(None)  # stale reads are tracked before the entry's changes count
         replay = EntryReplay(self.keyspace, entry, self.script_marks, runs, self._time_slice)
-        if batch is not None and batch.messages is not None:
-            replay.transactions = []
+        track_transactions(batch, replay)
         return replay
 
     def _finish_entry(self, entry: Entry, batch: Batch | None, is_replayed: bool) -> None:

@@ -52,7 +52,7 @@ class WordArray:
 
     def get(self, index: i64) -> i64:
         """Return a word; 0 if it was never set."""
-        number: int = index >> BLOCK_BITS
+        number = index >> BLOCK_BITS
         if number >= len(self._blocks):
             return 0
         block = self._blocks[number]
@@ -81,10 +81,14 @@ class WordArray:
 
     def set_unsaved(self, index: i64, word: i64) -> None:
         """Replace a word whose value in checkpoints does not matter."""
-        number: int = index >> BLOCK_BITS
-        if number >= len(self._blocks) or index & BLOCK_MASK >= len(self._blocks[number]):
-            self._allocate(index >> PAGE_BITS)
-        self._blocks[number][index & BLOCK_MASK] = u32(word)
+        number = index >> BLOCK_BITS
+        if number < len(self._blocks):
+            block = self._blocks[number]
+            if index & BLOCK_MASK < len(block):
+                block[index & BLOCK_MASK] = u32(word)
+                return
+        block = self._allocate(index >> PAGE_BITS)
+        block[index & BLOCK_MASK] = u32(word)
 
     def end(self) -> int:
         """Return an index from which on all words are 0."""

@@ -34,11 +34,12 @@ class WordHeap:
         number = self.at(self.count)
         index: i64 = 0
         while (child := 2 * index + 1) < self.count:
-            if child + 1 < self.count and self.at(child + 1) < self.at(child):
-                child += 1
-            if self.at(child) >= number:
+            least = self.at(child)
+            if child + 1 < self.count and (right := self.at(child + 1)) < least:
+                child, least = child + 1, right
+            if least >= number:
                 break
-            self._put(index, self.at(child))
+            self._put(index, least)
             index = child
         self._put(index, number)
         self.words.truncate(2 * self.count)

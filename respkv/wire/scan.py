@@ -96,6 +96,10 @@ def _argv_of(count: "i64", filler: bytes) -> Argv:
         return [filler, filler, filler]
     if count == 4:
         return [filler, filler, filler, filler]
+    if count == 5:
+        return [filler, filler, filler, filler, filler]
+    if count == 6:
+        return [filler, filler, filler, filler, filler, filler]
     return [filler] if count == 1 else [filler] * count
 
 

@@ -1,6 +1,5 @@
 """Looks at a pipeline's requests before any of them runs, so that they can be kept together."""
 
-from contextlib import suppress
 from typing import Final
 
 from respkv.acl.prepared import PreparedPermissions
@@ -110,8 +109,10 @@ def written_slots(runs: list[Run]) -> list[int]:
         if command is not None and not command.flags & CONNECTION and _writes(command, argvs):
             for argv in argvs[:COMMANDS_MAX]:
                 if command.accepts(len(argv)):
-                    with suppress(CommandError):
+                    try:  # `suppress` is interpreted, and would cost more than the slot
                         slots.append(slot_of_command(command, argv))
+                    except CommandError:
+                        continue
     return slots
 
 

@@ -115,7 +115,7 @@ def _version_after(transaction: Transaction, resp: int) -> int:
 def read_items(payload: bytes, batch: Batch) -> None:
     """Decode `encode_items` into a batch."""
     parser = RequestParser(len(payload))
-    items = batch.items
+    items, batch.versions, batch.continues = batch.items, [], []
     transaction: Transaction | None = None
     principal = NODE
     is_tracking = False

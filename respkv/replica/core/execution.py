@@ -1,5 +1,6 @@
 """Executes batches: when their entry is applied, or speculatively, before it is logged."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -37,7 +38,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import announce_end, announce_run
-from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted
+from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted, track_transactions
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
 from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
@@ -63,6 +64,7 @@ class Executor:
         self.items_begun = 0  # by `run_items`
         self.proposed_us = 0  # when the last batch of the wave had run
         self._runtime = runtime
+        self._publish: Callable[[bytes, bytes, bool], None] = partial(_publish, runtime)
         self._blocked = blocked
         self._running_since_ms = 0  # when the current script of the speculation began
         self._resumed_ms = 0  # when the speculation was last resumed
@@ -71,7 +73,7 @@ class Executor:
         """Run items as part of the entry being applied, and answer their clients."""
         keyspace = replica.keyspace
         ready = keyspace.blocked.ready
-        keyspace.context.publish = self._runtime.notifier.publish
+        keyspace.context.publish = self._publish
         keyspace.context.in_batch = True
         for client, handler, argvs, db, kind, principal in items:
             self.items_begun += 1
@@ -128,7 +130,7 @@ class Executor:
     def speculate(self, replica: ReplicaBase, batch: Batch) -> bool:
         """Run a batch speculatively as the next entry; return whether all of it is proposed."""
         raft = replica.raft
-        self._running_since_ms = self._runtime.monotonic_ms()
+        self._running_since_ms = self._runtime.fast_monotonic_ms()
         time_ms = max(replica.log_clock.now_ms(), raft.log_time_ms)
         index = raft.last_index + 1
         replica.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
@@ -154,8 +156,7 @@ class Executor:
             else:
                 speculation.task.work = None  # it never runs, so it would keep its reference cycle
                 replay = EntryReplay(replica.keyspace, entry, None, None, None)
-                if batch.messages is not None:
-                    replay.transactions = []
+                track_transactions(batch, replay)
                 replay.run()
                 drop_aborted(batch, replay.transactions)
         replica.replay_ms += self._runtime.work_ms() - began_ms
@@ -189,7 +190,7 @@ class Executor:
         return self._runtime.is_time_up(self._resumed_ms)
 
     def _resume(self, replica: ReplicaBase, speculation: Speculation) -> bool:
-        self._resumed_ms = self._runtime.monotonic_ms()
+        self._resumed_ms = self._runtime.fast_monotonic_ms()
         if self._has_ended(replica, speculation):
             return self._propose_effects(replica, speculation)
         self._runtime.run_steps(self._run_incrementally(replica, speculation))
@@ -201,14 +202,14 @@ class Executor:
             yield 0
             if replica.state.speculation is not speculation:
                 return
-            self._resumed_ms = self._runtime.monotonic_ms()
+            self._resumed_ms = self._runtime.fast_monotonic_ms()
             scripts_begun = speculation.task.scripts_begun
             if self._has_ended(replica, speculation):
                 self._propose_effects(replica, speculation)
                 replica.log_writer.touch(replica)
                 return
             if speculation.task.scripts_begun != scripts_begun:  # BUSY is timed for each script
-                self._running_since_ms = self._runtime.monotonic_ms()
+                self._running_since_ms = self._runtime.fast_monotonic_ms()
                 replica.refusals.refuse_all(b"")
 
     def _has_ended(self, replica: ReplicaBase, speculation: Speculation) -> bool:
@@ -236,7 +237,8 @@ class Executor:
             batch.state = QUEUED
             return False
         speculation.withhold()
-        self.proposed_us = self._runtime.monotonic_us()
+        if replica.routing.forwards_writes:  # only that mode pauses between waves
+            self.proposed_us = self._runtime.monotonic_us()
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)
@@ -389,6 +391,10 @@ class Executor:
                 break  # the rest is in a later entry
             done += 1
         del items[:done]
+
+
+def _publish(runtime: Runtime, channel: bytes, message: bytes, to_shard: bool) -> None:
+    runtime.notifier.publish(channel, message, to_shard)
 
 
 def _writes_later(items: list[Item], argvs: list[Argv]) -> bool:

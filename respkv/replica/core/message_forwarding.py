@@ -4,11 +4,12 @@ Each node applies its own batches at its own pace. If it published their message
 different nodes would reach the leader in any order. `node/DESIGN.md` has the rules.
 """
 
-from typing import Final
+from typing import Final, cast
 
+from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import PUBLISHES, Transaction
-from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch, Item
+from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch, Item, UncheckedItem
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
@@ -20,6 +21,8 @@ MESSAGE_BYTES_MAX: Final = 4 << 20  # of one batch; more would delay Raft's mess
 
 def collect_messages(batch: Batch) -> SentMessages | None:
     """Return the messages of a batch, if it has any."""
+    if not _has_publisher(batch):
+        return None
     sent: SentMessages | None = None
     position = 0
     for item in batch.items:
@@ -43,6 +46,14 @@ def collect_messages(batch: Batch) -> SentMessages | None:
                 sent.add(client, position, is_counted, argv)
                 client.has_forwarded_message = True
     return sent
+
+
+def _has_publisher(batch: Batch) -> bool:
+    for item in cast("list[UncheckedItem]", batch.items):
+        client: Client | None = item[0]
+        if client is not None and client.has_held_message:
+            return True
+    return False
 
 
 def _messages_of(item: Item) -> list[Argv]:
@@ -103,6 +114,12 @@ def add_to_outcomes(batch: Batch, outcomes: list[Outcome]) -> list[ForwardedMess
                 outcome.messages.append(message)
     batch.messages = None
     return rest or None
+
+
+def track_transactions(batch: Batch | None, replay: EntryReplay) -> None:
+    """Have the replay of a batch's entry keep what `drop_aborted` needs."""
+    if batch is not None and batch.messages is not None:
+        replay.transactions = []
 
 
 def drop_aborted(batch: Batch, transactions: list[Transaction] | None) -> None:
