@@ -56,8 +56,6 @@ def test_a_library_is_reused_until_an_input_changes(
     assert install("renamed") == "renamed"
     module.with_name("hot_functions.txt").touch()
     assert install("other list") == "other list"
-    module.with_name("primitives.h").touch()
-    assert install("other primitives") == "other primitives"
     monkeypatch.setenv("CPATH", "headers")
     assert install("other headers") == "other headers"
     assert install("other flags", "gcc -O0") == "other flags"

@@ -41,6 +41,6 @@ def _key(settings: str) -> str:
     """Hash all modules: mypyc also takes types and constants from those it does not compile."""
     digest = hashlib.sha256(settings.encode())
     for path in sorted(Path("respkv").rglob("*")):
-        if path.suffix in (".py", ".pyi", ".txt", ".h"):
+        if path.suffix in (".py", ".pyi", ".txt"):
             digest.update(os.fsencode(path) + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()

@@ -8,8 +8,7 @@ that rarely runs. So there are three levels:
   that raise an exception, are moved out of the hot code.
 - UNOPTIMIZED: code that runs at import, and unlisted constructors, wrappers and accessors.
 
-mypyc's files are included unchanged, after declarations that carry the levels. `primitives.h` comes
-between mypyc's runtime and the generated code.
+mypyc's files are included unchanged, after declarations that carry the levels.
 """
 
 import re
@@ -17,7 +16,6 @@ from collections.abc import Iterable
 from pathlib import Path
 
 HOT_FUNCTIONS = Path(__file__).with_name("hot_functions.txt")
-PRIMITIVES = Path(__file__).with_name("primitives.h")
 COSTS = {"HOT": 3, "COLD": 2, "UNOPTIMIZED": 1}  # relative compile time for a byte of C
 # Each file's share of the compile time. A function is inlined only within its file, so the first
 # has mypyc's runtime and the hottest modules. Two cores get half of the work each.
@@ -81,26 +79,19 @@ def write_unity_files(sources: Iterable[str], hot: dict[str, list[str]]) -> list
         else:  # mypyc's runtime
             declarations, costs = "", {"HOT": COSTS["HOT"] * len(code)}
         cost = sum(costs.values()) + 1
-        parts.append((costs["HOT"] / cost, cost, declarations, path))
+        parts.append((costs["HOT"] / cost, cost, declarations, f'#include "{path.resolve()}"\n'))
     parts.sort()
     total, taken, limit = sum(part[1] for part in parts), 0, 0.0
     files = []
     for number, share in enumerate(SHARES):
         limit += share * total + 1
-        head, paths = prelude, []
+        head, body = prelude, ""
         while parts and taken < limit:
-            _, cost, declarations, path = parts.pop()
-            head, taken = head + declarations, taken + cost
-            paths.append(path)
+            _, cost, declarations, include = parts.pop()
+            head, body, taken = head + declarations, body + include, taken + cost
         files.append(f"build/unity{number}.c")
-        Path(files[-1]).write_text(head + _includes(paths), encoding="utf-8")
+        Path(files[-1]).write_text(head + body, encoding="utf-8")
     return files
-
-
-def _includes(paths: list[Path]) -> str:
-    modules = [path for path in paths if path.name.startswith(_MODULE_FILE)]
-    others = [path for path in paths if path not in modules]
-    return "".join(f'#include "{path.resolve()}"\n' for path in [*others, PRIMITIVES, *modules])
 
 
 def _declare(code: str, hot: list[str]) -> tuple[str, dict[str, int]]:
