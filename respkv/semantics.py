@@ -70,6 +70,7 @@ KEY_ORIGIN_SEMANTICS: Final = 8  # a key that an entry removes and writes again 
 SMALL_SET_PAGE_SEMANTICS: Final = 8  # SSCAN returns a small set as one page
 # Pub/sub messages between nodes are numbered, and nodes acknowledge changes of subscriptions.
 GAP_SEMANTICS: Final = 8
+SEEN_SEMANTICS: Final = 8  # RESPKV.SEEN exists
 EXACT_WATCH_SEMANTICS: Final = 8  # the state has the recent changes, which EXEC consults
 # Log time passes between the scripts of an entry, and a follower may forward TIME with them.
 LOG_TIME_SEMANTICS: Final = 8

@@ -8,7 +8,7 @@ MODULES = {
     "": ("buffers", "clock", "entry"),
     "acl/": ("prepared",),
     "commands/": (
-        *("arguments", "element_probes", "key_specs", "lists", "long_reads"),
+        *("arguments", "element_probes", "idle_polls", "key_specs", "lists", "long_reads"),
         *("routing", "sets", "strings", "table"),
     ),
     "commands/common/": ("blocking", "operands", "scores", "value_keys"),
@@ -77,6 +77,7 @@ MODULES = {
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
+        *("deferred_calls", "wake_notices"),
         *("late_writes", "message_forwarding", "proposing", "wave_timing", "writes"),
     ),
     "replica/protocol/": ("codec", "forward", "forwarded_messages"),

@@ -34,6 +34,7 @@ import respkv.commands.streams.nack
 import respkv.commands.streams.pending
 import respkv.commands.streams.reads
 import respkv.commands.streams.references
+import respkv.commands.streams.seen_times
 import respkv.commands.strings
 import respkv.commands.zsets.algebra
 import respkv.commands.zsets.basic

@@ -365,9 +365,14 @@ class Raft:
         if self.is_transferring:
             raise NotReady
         entry = self._append_own(time_ms, payload, kind)
-        if for_follower and for_follower in self._followers.progress:
-            self._followers.progress[for_follower].add_awaited(entry.index)
+        if for_follower:
+            self.mark_awaited(for_follower, entry.index)
         return entry
+
+    def mark_awaited(self, follower: int, index: int) -> None:
+        """Record that clients of a follower wait for the commit of an entry."""
+        if follower in self._followers.progress:
+            self._followers.progress[follower].add_awaited(index)
 
     def broadcast_commit(self) -> None:
         """Send the commit index to each follower now, not with the next heartbeat."""

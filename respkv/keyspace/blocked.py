@@ -65,6 +65,7 @@ class BlockedCalls:
         # With a plain dict, finding the first key would walk over all keys served before it.
         self.ready: OrderedDict[tuple[int, bytes], None] = OrderedDict()
         self.answered: list[tuple[BlockedCallId, object]] = []
+        self.answered_nodes: set[int] = set()  # on the leader: the followers of those clients
 
     def add(self, term: int, call: BlockedCall) -> None:
         """Register a call that blocked in `term`."""
@@ -124,6 +125,8 @@ class BlockedCalls:
         """Unblock a call with a reply."""
         self.remove((call.index, call.position))
         self.answered.append(((call.index, call.position), reply))
+        if call.node:
+            self.answered_nodes.add(call.node)
 
     def remove(self, call_id: BlockedCallId) -> bool:
         """Unblock a call without a reply; return whether it was blocked."""
@@ -144,8 +147,14 @@ class BlockedCalls:
         """Start a log entry of `term`: drop the calls that blocked in an earlier term."""
         self.answered.clear()
         if self.by_id and term != self.term:
-            for call in list(self.by_id.values()):
-                self.answer(call, Unblocked())
+            for call_id in self.by_id:
+                self.answered.append((call_id, Unblocked()))
+            # `remove` would take a step for each key of each call.
+            self.by_id.clear()
+            self.by_token.clear()
+            self.by_key.clear()
+            self.bound_by_key.clear()
+            self.claiming.clear()
 
     def dump(self) -> bytes:
         """Return all blocked calls as one snapshot chunk."""

@@ -15,6 +15,7 @@ from respkv.semantics import SEMANTICS
 
 # A changed key; None for entire databases; or a callback to run at this point in the sequence.
 Change = bytes | None | Callable[[], None]
+ConsumerId = tuple[int, bytes, bytes, bytes]  # database, key, group, consumer
 
 
 def _ignore(*_: object) -> None:
@@ -144,4 +145,5 @@ class LocalState:
         self.on_event: Callable[[int, bytes, bytes], None] = _ignore
         # (database, key) where reads have met something expired; the replica logs its removal.
         self.seen_expired: dict[tuple[int, bytes], None] = {}
+        self.polled_ms: dict[ConsumerId, int] = {}  # log times of polls that no entry has yet
         self.lazy_free: LazyFreeQueue = LazyFreeQueue()

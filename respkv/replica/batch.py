@@ -57,6 +57,7 @@ class Batch:
         self.began_work_ms = 0  # likewise, by `Runtime.clients_work_ms`
         self.earlier_waits: dict[Client, int] | None = None  # of writes that joined it delayed
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
+        self.idle_items = 0  # so many of the first items are known to serve no blocked call
         self.payload_db = 0  # the database selected at the end of the payload; -1: unknown
         self.principal = NODE  # the principal in effect at the end of the payload
         self.term = 0

@@ -15,8 +15,13 @@ class BlockedCallHandle(Protocol):
     """A blocked call (BLPOP and the like), as the client that made it sees it."""
 
     timeout_ms: int  # 0: no timeout
+    timer_ms: int  # when to call `time_out`; it may be rounded up
     is_over: bool
     was_served: bool  # it got data, not a timeout or an error
+
+    def time_out(self) -> None:
+        """End the call because its timer has fired."""
+        ...
 
     def end(self, reason: bytes) -> None:
         """Log an entry that unblocks the call: b"TIMEOUT", b"ERROR" or b"GONE" (no reply)."""

@@ -234,6 +234,7 @@ class Replica(ProposalPath):
         if self._backpressured:
             self._resume_backpressured()
         self.resolve_unproposed()
+        self._blocked.continue_reblocking(self)
         if self.routing.is_rerouting:
             self._continue_rerouting()
 
@@ -256,6 +257,10 @@ class Replica(ProposalPath):
     def client_closed(self, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
         self._blocked.client_closed(self, client)
+
+    def count_blocking_keys(self, only_bound: bool) -> int:
+        """Return the number of keys that calls are blocked on; `only_bound`: by XREADGROUP."""
+        return self._blocked.count_keys(self, only_bound)
 
     def suspend_blocked(self) -> bool:
         """Keep pushes from serving this node's blocked calls; return whether that holds yet."""
@@ -436,6 +441,7 @@ class Replica(ProposalPath):
         """Accept writes as a follower too, and forward them. `start`: this node's start count."""
         self._forwarder = Forwarder(self.proposals, self._blocked, self.raft.node_id, start)
         self._blocked.node_starts = start
+        self._log_deferred()
         self.routing.begin_forwarding()
 
     def log_fence(self, command: Command, *arguments: bytes) -> int:
@@ -897,6 +903,7 @@ class Replica(ProposalPath):
         batches = [*self.proposals.sealed, self.proposals.current]
         clients = [item[0] for batch in batches for item in batch.items if item[0] is not None]
         clients += [read[0] for read in self.read_queue.items()]
+        clients += self._blocked.dropped_clients()
         return clients + [each[0] for each in self._backpressured]
 
     def _slots_changed(self, is_drained: bool) -> None:

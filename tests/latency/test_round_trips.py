@@ -93,16 +93,17 @@ def test_clients_that_repeat_a_script_are_in_every_wave() -> None:
         assert median(zones.closed_loop(24, 6, SCRIPT)) < 1.3 * LIMIT_MS
 
 
-@pytest.mark.parametrize(("pushes_at", "round_trips"), [(0, 1.5), (1, 1), (2, 2)])
+@pytest.mark.parametrize(("pushes_at", "round_trips"), [(0, 0.5), (1, 1), (2, 1)])
 def test_a_push_wakes_a_client_of_another_node_with_its_commit(pushes_at, round_trips) -> None:
     with Zones() as zones:
         nodes = [zones.leader(), *zones.followers()]
         worker = InlineClient(nodes[1])
-        for _ in range(3):
+        script = "EVAL \"redis.call('RPUSH', KEYS[1], 'one')\" 1 jobs"
+        for push in ("RPUSH jobs one", script, "lpush jobs one"):
             worker.send_all("BLPOP jobs 0")
             zones.advance(0.23)
             began = zones.world.now
-            InlineClient(nodes[pushes_at]).send_all("RPUSH jobs one")
+            InlineClient(nodes[pushes_at]).send_all(push)
             assert worker.reply() == [b"jobs", b"one"]
             waited_ms = (zones.world.now - began) / MILLISECOND
             assert waited_ms == ms(round_trips, 1)

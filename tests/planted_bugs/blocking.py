@@ -38,8 +38,8 @@ BUGS = [
         "replica/core/writes.py",
         [
             (
-                "len(raw))\n        self._blocked.log_saved_unblocks(self)\n",
-                "len(raw))\n",
+                "argvs[0]):\n            return\n        self._blocked.before_write(self)\n",
+                "argvs[0]):\n            return\n",
             )
         ],
         scenario="push-after-disconnect",

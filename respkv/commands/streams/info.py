@@ -7,6 +7,7 @@ from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.ids import format_id, radix_nodes
 from respkv.commands.streams.lookup import existing_stream
+from respkv.commands.streams.seen_times import seen_ms
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey
 from respkv.keyspace.keyspace import Keyspace
@@ -43,7 +44,7 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     groups = [stream.groups[name] for name in sorted(stream.groups)]
     return _summary(keyspace, stream) | {
         b"entries": format_entries(stream.range(0, MAX_ID, count)),
-        b"groups": [_full_group(keyspace, stream, group, count) for group in groups],
+        b"groups": [_full_group(keyspace, argv[2], stream, group, count) for group in groups],
     }
 
 
@@ -75,7 +76,7 @@ def xinfo_consumers(keyspace: Keyspace, argv: Argv) -> Reply:
         {
             b"name": consumer.name,
             b"pending": len(consumer.pending),
-            b"idle": max(now_ms - consumer.seen_ms, 0),
+            b"idle": max(now_ms - seen_ms(keyspace, argv[2], group.name, consumer), 0),
             **_activity(keyspace, b"inactive", consumer, max(now_ms - consumer.active_ms, 0)),
         }
         for consumer in group.in_order()
@@ -130,7 +131,9 @@ def _progress(keyspace: Keyspace, stream: Stream, group: Group) -> dict[bytes, R
     }
 
 
-def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) -> dict[bytes, Reply]:
+def _full_group(
+    keyspace: Keyspace, key: bytes, stream: Stream, group: Group, count: int
+) -> dict[bytes, Reply]:
     pending: list[Reply] = []
     for entry_id in group.pending.not_below(0, count):
         delivery = group.deliveries[hashed_id(entry_id)]
@@ -147,7 +150,7 @@ def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) ->
         consumers.append(
             {
                 b"name": consumer.name,
-                b"seen-time": keyspace.to_unix_ms(consumer.seen_ms),
+                b"seen-time": keyspace.to_unix_ms(seen_ms(keyspace, key, group.name, consumer)),
                 **_activity(keyspace, b"active-time", consumer, active_ms),
                 b"pel-count": len(consumer.pending),
                 b"pending": own,

@@ -36,6 +36,8 @@ class UnblockRequest:
                 if node.replication_waits.end(client, self._reason):
                     return 1
                 return None if self._may_yet_block() else 0
+            if client.blocked.is_over:
+                return 0
             self._ended = client.blocked
             self._ended.end(self._reason)
         if not self._ended.is_over:

@@ -547,9 +547,7 @@ class Dispatcher(Session):
             return  # the same call blocks again, and its timer continues
         self.blocked = wait
         if wait.timeout_ms:
-            self._blocked_timer = self.node.call_later(
-                wait.timeout_ms / 1000, lambda: wait.end(b"TIMEOUT")
-            )
+            self._blocked_timer = self.node.call_later(wait.timer_ms / 1000, wait.time_out)
 
     @property
     def is_reported_blocked(self) -> bool:

@@ -8,7 +8,7 @@ def clients_fields(node: Node) -> dict[str, object]:
     cluster, clients = node.cluster, node.clients.values()
     blocked = [client.blocked for client in clients if client.blocked is not None]
     watched = [keys for client in clients if (keys := client.watched_keys())]
-    calls = [replica.keyspace.blocked for replica in node.reported_replicas()]
+    replicas = node.reported_replicas()
     paused_ms, pauses_all = node.pause.remaining()
     return {
         "connected_clients": len(clients),
@@ -22,8 +22,8 @@ def clients_fields(node: Node) -> dict[str, object]:
         "watching_clients": len(watched),
         "clients_in_timeout_table": sum([call.timeout_ms > 0 for call in blocked]),
         "total_watched_keys": len(set().union(*watched)),
-        "total_blocking_keys": sum([len(each.by_key) for each in calls]),
-        "total_blocking_keys_on_nokey": sum([len(each.bound_by_key) for each in calls]),
+        "total_blocking_keys": sum([each.count_blocking_keys(False) for each in replicas]),
+        "total_blocking_keys_on_nokey": sum([each.count_blocking_keys(True) for each in replicas]),
         "paused_reason": "client_pause" if paused_ms else "none",
         "paused_actions": ("all" if pauses_all else "write") if paused_ms else "none",
         "paused_timeout_milliseconds": paused_ms,

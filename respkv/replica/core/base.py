@@ -303,6 +303,7 @@ class ReplicaBase(LogClient):
 
     def log_internal(self, command: Command, *arguments: bytes) -> None:
         """Add an internal command (RESPKV.*) to the current batch."""
+        self._log_deferred()
         argv = [command.name, *arguments]
         self.proposals.current.log(encode_command(argv))
         self.join_batch(None, command.handler, [argv], LOGGED)
@@ -358,6 +359,10 @@ class ReplicaBase(LogClient):
     def log_topology(self, version: int, document: str) -> None:
         """Log a new version of the cluster topology; only the metadata group stores one."""
         self.log_internal(self._topology_command, b"%d" % version, document.encode())
+
+    def _log_deferred(self) -> None:
+        """Log the deferred blocking calls, which an expiry or an eviction may serve or end."""
+        raise NotImplementedError
 
     def _propose(self, batch: Batch) -> bool:
         """Propose or forward a batch; return whether the batches behind it may follow now."""

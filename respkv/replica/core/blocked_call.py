@@ -24,7 +24,7 @@ class BlockedClientCall:
     def __init__(
         self,
         client: Client,
-        call_id: BlockedCallId,
+        call_id: BlockedCallId | None,
         timeout_ms: int,
         request_end: Callable[["BlockedClientCall"], None],
         argv: Argv,
@@ -32,10 +32,12 @@ class BlockedClientCall:
     ) -> None:
         self.client = client
         self.timeout_ms = timeout_ms
+        self.timer_ms = timeout_ms
         self.argv = argv
-        self.is_over = self.was_served = False
+        self.deferred_keys: list[bytes] = []  # its keys, if it began without an entry
+        self.is_over = self.was_served = self.has_timed_out = False
         self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
-        self.call_id: BlockedCallId | None = call_id  # None while it is being blocked again
+        self.call_id = call_id  # None while it is not blocked in the keyspace
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
         self._request_end = request_end
 
@@ -51,9 +53,15 @@ class BlockedClientCall:
         return [name, b"BLOCK", b"0", *self.argv[1:]] if name[:5] == b"XREAD" else self.argv
 
     def answered(self, reply: Reply) -> None:
-        """Record that an entry has ended the call: served, timed out or unblocked."""
+        """Record that the call has ended: served, timed out or unblocked."""
         self.is_over = True
         self.was_served = reply is not NULL_ARRAY and not isinstance(reply, CommandError)
+
+    def time_out(self) -> None:
+        """End the call because its timeout has passed."""
+        if not self.has_timed_out:
+            self.has_timed_out = not self.reason  # otherwise an entry is about to end it
+            self.end(b"TIMEOUT")
 
     def end(self, reason: bytes) -> None:
         """Log an entry that unblocks the call, unless the call is over or its client is gone."""

@@ -5,34 +5,48 @@ a call into the log ahead of later pushes, wherever that call is: blocked (RESPK
 entry that is not applied yet (RESPKV.CANCEL), or in a batch without an entry (it is withdrawn).
 """
 
+from collections import deque
 from contextlib import suppress
 from functools import partial
+from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply, unblock_reply
 from respkv.commands.streams.idle_claims import claimable_keys
-from respkv.commands.table import Command, lookup
-from respkv.errors import CommandError, InvariantViolation, SlotMoved
+from respkv.commands.table import Command, resolve_logged
+from respkv.errors import CommandError, SlotMoved
 from respkv.keyspace.blocked import BlockedCallId
 from respkv.replica.batch import LOGGED, PROPOSED, Argv, Batch
 from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.core.base import ReplicaBase, internal_command
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
+from respkv.replica.core.deferred_calls import (
+    DeferredCalls,
+    call_cost,
+    deferrable_poll,
+    is_quiet,
+    is_standalone,
+)
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.semantics import CALLER_SEMANTICS
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import Reply
+from respkv.wire.reply import NULL_ARRAY, Reply
 from respkv.wire.run import encode_command
+
+REBLOCKED_COST_MAX: Final = 512 << 10  # of the dropped calls in flight; see `call_cost`
+ALIGNED_TIMEOUT_MS_MIN: Final = 1_000
+TIMEOUT_STEP_MS: Final = 100  # such timeouts end together, and share their entries and fsyncs
 
 
 class BlockedClients:
     """Links the calls that are blocked in the keyspace to this node's clients, and answers them.
 
-    The call of a client that `is_blocked` is in `_calls` while it is blocked in the keyspace, and
-    in `_reblocking` from when it is dropped until its resubmitted command is applied; never in
-    both, and in neither while it is in `_suspended`.
+    The call of a client that `is_blocked` is in exactly one place: in `_calls` while it is blocked
+    in the keyspace, in `_deferred`, `_dropped` or `_suspended` while only this node knows of it, and
+    in `_reblocking` from when it leaves those until its command is applied.
 
     Only an applied entry, a refusal or a withdrawal answers a call, never a local timer: otherwise
-    a later push could pop an element for a client that already has its reply.
+    a later push could pop an element for a client that already has its reply. The exception is a
+    standalone server that `is_quiet`, because it logs the timeout ahead of the next push.
 
     As the leader, this class also drops the calls of nodes that are unreachable or unresponsive.
     """
@@ -42,23 +56,48 @@ class BlockedClients:
         self._proposals = proposals
         self._calls: dict[BlockedCallId, BlockedClientCall] = {}
         self._reblocking: dict[Client, BlockedClientCall] = {}
+        self._deferred: DeferredCalls | None = None
+        self._dropped: deque[BlockedClientCall] = deque()  # wait for their turn to block again
+        self._reblocked_cost = 0  # of those in the batches up to `_reblocked_serial`
+        self._reblocked_serial = 0
         self._suspended: list[BlockedClientCall] | None = None  # None unless `suspend` is in effect
         self._suspending: set[BlockedCallId] = set()  # the calls whose drop has been logged
         self._closed_calls: list[BlockedCallId] = []  # stay in `_calls` until the next tick
         self._unlogged_unblocks: list[tuple[Command, Argv]] = []  # their batch got no entry
+        self._timed_out_ms = 0  # see `_time_out_others`
         self._token_count = 0
         self._unreachable: set[int] = set()  # node ids
         self._unresponsive: list[int] = []  # followers, as of the last tick
         self._unblock_command = internal_command(b"RESPKV.UNPARK")
         self._caller_command = internal_command(b"RESPKV.CALLER")
         self._cancel_command = internal_command(b"RESPKV.CANCEL")
+        self._seen_command = internal_command(b"RESPKV.SEEN")
         self._wake_command = internal_command(b"RESPKV.WAKE")
         self._wake_serial = 0  # of the last batch with that command
 
     @property
     def has_calls(self) -> bool:
-        """Whether a call of one of this node's clients is blocked in the keyspace."""
-        return bool(self._calls)
+        """Whether a call of one of this node's clients is blocked, or waits to be blocked again."""
+        return bool(self._calls) or bool(self._dropped)
+
+    def dropped_clients(self) -> list[Client]:
+        """Return the clients whose calls wait for their turn to be blocked again."""
+        return [call.client for call in self._dropped]
+
+    def count_keys(self, replica: ReplicaBase, only_bound: bool) -> int:
+        """Return the number of keys that calls are blocked on, as if nothing were deferred."""
+        blocked = replica.keyspace.blocked
+        by_key = blocked.bound_by_key if only_bound else blocked.by_key
+        calls = list(self._reblocking.values())
+        if self._deferred is not None:
+            calls.extend(self._deferred.calls.values())
+        if not is_standalone(replica) or (not calls and len(blocked.by_id) == len(self._calls)):
+            return len(by_key)
+        keys = {key for key, ids in by_key.items() if any(each in self._calls for each in ids)}
+        for call in calls:
+            if not only_bound or call.argv[0] == b"XREADGROUP":
+                keys.update([(call.client.db, key) for key in call.deferred_keys])
+        return len(keys)
 
     def node_changed(self, replica: ReplicaBase, node: int, up: bool) -> None:
         """Handle a peer going down or coming up; in both cases its clients may be gone."""
@@ -73,7 +112,10 @@ class BlockedClients:
         while self._closed_calls:
             self._calls.pop(self._closed_calls.pop(), None)
         if replica.raft.leader_id:
-            self.log_saved_unblocks(replica)
+            self._log_saved_unblocks(replica)
+        if self._deferred is not None and self._deferred.is_due(replica):
+            self.log_deferred(replica)
+        self.continue_reblocking(replica)
         if replica.routing.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
         if (
@@ -91,7 +133,69 @@ class BlockedClients:
                 replica.log_internal(self._wake_command, b"%d" % db, key)
                 self._wake_serial = self._proposals.current.serial
 
-    def log_saved_unblocks(self, replica: ReplicaBase) -> None:
+    def defers(self, replica: ReplicaBase, client: Client, argv: Argv) -> bool:
+        """Block a call without an entry if it is an idle poll; return whether that was done."""
+        poll = deferrable_poll(replica, client, argv)
+        if poll is None:
+            return False
+        call = self._new_call(replica, client, None, poll.timeout_ms, poll.argv)
+        if not self._begin_deferring().add(replica, call, poll):
+            return False
+        call.deferred_keys = poll.keys
+        client.is_blocked = True
+        client.block(call)
+        return True
+
+    def _begin_deferring(self) -> DeferredCalls:
+        if self._deferred is None:
+            self._deferred = DeferredCalls()
+        return self._deferred
+
+    def _ends_without_entry(self, replica: ReplicaBase, call: BlockedClientCall) -> bool:
+        """End a call that no write in flight can serve; return False if that takes an entry."""
+        deferred, call_id, is_gone = self._deferred, call.call_id, call.reason == b"GONE"
+        if deferred is not None and deferred.calls.get(call.client) is call:
+            if not (call.has_timed_out or is_gone):  # CLIENT UNBLOCK
+                self.log_deferred(replica)
+                return False
+            deferred.remove(call)
+            stats, handler = replica.keyspace.node.command_stats, resolve_logged(call.argv).handler
+            stats.record_one(handler, call.argv, stats.clock(), call.client)
+        elif (
+            call.has_timed_out
+            and call_id is not None
+            and call_id in self._calls
+            and is_quiet(replica)
+            and self._begin_deferring().add_timeout(call_id, call.argv)
+        ):
+            del self._calls[call_id]
+        else:
+            return False
+        if not is_gone:
+            self._answer_call(replica, call, NULL_ARRAY)
+        return True
+
+    def log_deferred(self, replica: ReplicaBase) -> None:
+        """Add all that is deferred to the current batch."""
+        deferred = self._deferred
+        if deferred is None:
+            return
+        self._deferred = None
+        for index, position in deferred.timed_out:
+            self._log_unblock(replica, index, position, b"GONE")
+        now_ms = replica.runtime.monotonic_ms()
+        for call in deferred.calls.values():
+            self._reblock(replica, call, max(call.deadline_ms - now_ms, 1))
+        for (db, key, group, name), seen_ms in deferred.seen_ms.items():
+            replica.log_internal(self._seen_command, b"%d" % db, key, group, name, b"%d" % seen_ms)
+
+    def before_write(self, replica: ReplicaBase) -> None:
+        """Log the calls and the ends of calls that a client's write must follow."""
+        if self._deferred is not None or self._unlogged_unblocks:
+            self.log_deferred(replica)
+            self._log_saved_unblocks(replica)
+
+    def _log_saved_unblocks(self, replica: ReplicaBase) -> None:
         """Add the saved cancellations to the current batch, so that they precede later pushes."""
         if self._unlogged_unblocks:
             saved, self._unlogged_unblocks = self._unlogged_unblocks, []
@@ -167,7 +271,7 @@ class BlockedClients:
         # A new command in the current batch arrived before the close. As in Redis, it pops an
         # element that is there already: a client that has only half-closed gets the reply.
         batches = list(self._proposals.sealed)
-        if client in self._reblocking:
+        if client in self._reblocking and not is_standalone(replica):  # dropped, not deferred
             batches.append(self._proposals.current)
         for batch in batches:
             if not batch.is_in_flight:
@@ -193,6 +297,8 @@ class BlockedClients:
 
     def _request_end(self, replica: ReplicaBase, call: BlockedClientCall) -> None:
         """Log the end of a blocked call; on a deposed leader, the next term drops the call."""
+        if self._ends_without_entry(replica, call):
+            return
         if call.call_id is None:
             self._cancel_submitted(replica, call.client, call.reason)
             return
@@ -202,6 +308,15 @@ class BlockedClients:
         if not replica.redirects:
             index, position = call.call_id
             self._log_unblock(replica, index, position, call.reason)
+            if call.has_timed_out and call.timer_ms > call.timeout_ms:
+                self._time_out_others(replica.runtime.monotonic_ms())
+
+    def _time_out_others(self, now_ms: int) -> None:
+        """End all calls of a step in one entry; their timers would fire in different turns."""
+        if now_ms - self._timed_out_ms >= TIMEOUT_STEP_MS // 2:
+            self._timed_out_ms = now_ms
+            for call in [each for each in self._calls.values() if 0 < each.deadline_ms < now_ms]:
+                call.time_out()
 
     def block(
         self, replica: ReplicaBase, client: Client | None, position: int, blocked: BlockedReply
@@ -218,13 +333,24 @@ class BlockedClients:
             return
         blocked_call = replica.keyspace.blocked.by_id.get(call_id)
         argv = [] if blocked_call is None else blocked_call.argv
-        now_ms = replica.runtime.monotonic_ms()
-        call = BlockedClientCall(
-            client, call_id, blocked.timeout_ms, partial(self._request_end, replica), argv, now_ms
-        )
+        call = self._new_call(replica, client, call_id, blocked.timeout_ms, argv)
         self._calls[call_id] = call
         client.is_blocked = True
         client.block(call)
+
+    def _new_call(
+        self,
+        replica: ReplicaBase,
+        client: Client,
+        call_id: BlockedCallId | None,
+        timeout_ms: int,
+        argv: Argv,
+    ) -> BlockedClientCall:
+        end, runtime = partial(self._request_end, replica), replica.runtime
+        call = BlockedClientCall(client, call_id, timeout_ms, end, argv, runtime.monotonic_ms())
+        if timeout_ms >= ALIGNED_TIMEOUT_MS_MIN and not is_standalone(replica):
+            call.timer_ms += -(runtime.now_ms() + timeout_ms) % TIMEOUT_STEP_MS
+        return call
 
     def answer_unblocked(self, replica: ReplicaBase) -> None:
         """Answer the calls that the keyspace has unblocked, and resubmit those it has dropped."""
@@ -237,32 +363,54 @@ class BlockedClients:
                 continue
             self._answer_call(replica, call, reply)
         replica.keyspace.blocked.answered.clear()
+        replica.keyspace.blocked.answered_nodes.clear()
 
     def _answer_call(self, replica: ReplicaBase, call: BlockedClientCall, reply: Reply) -> None:
         if was_dropped(reply) and not replica.redirects:
-            left_ms = call.deadline_ms - replica.runtime.monotonic_ms() if call.timeout_ms else 0
-            if not call.reason and (left_ms > 0 or not call.timeout_ms):
-                self._reblock(replica, call, left_ms)
-                return
-            reply = unblock_reply(call.reason or b"TIMEOUT")
-        elif replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
+            call.call_id = None
+            self._dropped.append(call)
+            self._reblock_dropped(replica)
+            return
+        if replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
             leader = replica.raft.leader_id
             reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
         self._finish_call(call, reply)
         replica.reply_all(call.client, [reply])
+
+    def continue_reblocking(self, replica: ReplicaBase) -> None:
+        """Resubmit the next dropped calls, once the last ones are applied."""
+        if self._reblocked_cost:
+            self._reblock_dropped(replica)
+
+    def _reblock_dropped(self, replica: ReplicaBase) -> None:
+        """Keep few calls in flight, as other writes wait behind them; but redirect all at once."""
+        if self._reblocked_serial <= self._proposals.done_serial:
+            self._reblocked_cost = 0
+        while self._dropped and (self._reblocked_cost < REBLOCKED_COST_MAX or replica.redirects):
+            call = self._dropped.popleft()
+            left_ms = call.deadline_ms - replica.runtime.monotonic_ms() if call.timeout_ms else 0
+            if call.reason or (call.timeout_ms and left_ms <= 0):
+                self._answer_call(replica, call, unblock_reply(call.reason or b"TIMEOUT"))
+            elif self._suspended is not None:
+                self._suspended.append(call)
+            else:
+                self._reblock(replica, call, left_ms)
+                self._reblocked_cost += call_cost(call.argv)
+                self._reblocked_serial = self._proposals.current.serial
 
     def suspend(self, replica: ReplicaBase) -> bool:
         """Drop this node's calls from the keyspace until `resume`; their clients go on waiting.
 
         Call this until it returns True. From then on, no push can serve one of those calls.
         """
+        self.log_deferred(replica)
         if self._suspended is None:
             self._suspended = []
         for call_id in list(self._calls):
             if call_id not in self._suspending and not replica.redirects:
                 self._suspending.add(call_id)
                 self._log_unblock(replica, call_id[0], call_id[1], b"LOST")
-        return not (self._calls or self._reblocking)
+        return not (self.has_calls or self._reblocking)
 
     def resume(self, replica: ReplicaBase) -> None:
         """Block the suspended calls again, or answer those that have ended meanwhile."""
@@ -282,16 +430,10 @@ class BlockedClients:
             self._finish_call(call, reply)
 
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
-        """Resubmit a call that was dropped by a leader change or as that of a lost node."""
-        call.call_id = None
-        if self._suspended is not None:
-            self._suspended.append(call)
-            return
+        """Submit a call whose client is blocked already: it was deferred or dropped."""
         self._reblocking[call.client] = call
         argv = call.reblock_argv()
-        command = lookup(argv[0])
-        if command is None:
-            raise InvariantViolation(f"a blocked call has an unknown command: {argv[0]!r}")
+        command = resolve_logged(argv)
         replica.log_client_context(call.client)
         argvs, raw = [argv], encode_command(argv)
         self._proposals.current.log(raw)
@@ -300,7 +442,12 @@ class BlockedClients:
 
     def abandon_all(self) -> None:
         """Close the clients of all blocked calls, whose outcome this node will not learn."""
-        calls = [*self._calls.values(), *self._reblocking.values()]
+        calls = [*self._calls.values(), *self._reblocking.values(), *self._dropped]
+        self._dropped.clear()
+        if self._deferred is not None:
+            for call in list(self._deferred.calls.values()):
+                self._deferred.remove(call)
+                calls.append(call)
         self._calls, self._reblocking = {}, {}
         for call in calls:
             call.client.close_unknown()

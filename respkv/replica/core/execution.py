@@ -38,6 +38,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted
+from respkv.replica.core.wake_notices import await_served
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
 from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
@@ -259,6 +260,7 @@ class Executor:
                 f"a batch that ran as {speculation.term}.{speculation.index} became {entry}"
             )
         batch.mark_proposed(entry.term, entry.index)
+        await_served(replica, entry.index)
         replica.proposals.resize(batch, effects.bytes)
         items = speculation.pop_rest()
         if not items:
@@ -318,7 +320,9 @@ class Executor:
         if kind == LOCAL:
             replica.reply_all(client, [execute(handler, client, argv) for argv in argvs])
         else:
-            replica.reply_all(client, [refusal_of(argv, replica.refusals.busy) for argv in argvs])
+            replies: list[Reply] = [refusal_of(argv, replica.refusals.busy) for argv in argvs]
+            self._blocked.finish_reblocking(client, replies[0])
+            replica.reply_all(client, replies)
 
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Send the messages, replies and invalidations of a speculation that is now committed."""

@@ -18,6 +18,7 @@ from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.execution import Executor, may_run_ahead
 from respkv.replica.core.forwarding import Forwarder, announce_end, may_forward
 from respkv.replica.core.routing import ROUTED
+from respkv.replica.core.wake_notices import await_pushes
 from respkv.replica.core.wave_timing import WaveTiming
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.prefetch import CommandProbe, PrefetchWait, probe_entry
@@ -149,6 +150,8 @@ class ProposalPath(WritePath):
         except (NotLeader, NotReady):
             return False
         batch.mark_proposed(entry.term, entry.index)
+        if self._forwarder is not None and self.keyspace.blocked.by_id:
+            await_pushes(self, entry.index, payload)
         if batch.messages is not None:
             self.raft.withhold_notices(entry.index)
         if batch.serial == self._fence_serial and batch.origin is None:

@@ -106,7 +106,9 @@ class WritePath(ReadPath):
                 return
         elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > command.inner_at + 1:
             self._record_cost(client.db, argvs[0][command.inner_at + 1], UNPACKED_FACTOR * len(raw))
-        self._blocked.log_saved_unblocks(self)
+        if may_block and self._blocked.defers(self, client, argvs[0]):
+            return
+        self._blocked.before_write(self)
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload and pipeline is None:
             batch = self._seal_batch()
@@ -188,7 +190,7 @@ class WritePath(ReadPath):
             partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
         ):
             return
-        self._blocked.log_saved_unblocks(self)
+        self._blocked.before_write(self)
         batch = self.proposals.current
         if batch.payload_bytes + size > ENTRY_BYTES_MAX and batch.payload and pipeline is None:
             batch = self._seal_batch()
@@ -208,6 +210,9 @@ class WritePath(ReadPath):
         if client.waited_ms:
             batch.note_wait(client)
         self.join_batch(client, transaction, [argv], COMPOSED)
+
+    def _log_deferred(self) -> None:
+        self._blocked.log_deferred(self)
 
     def _refuses_late(self, client: Client, argvs: list[Argv]) -> bool:
         if not must_drop(client, client.waited_ms, limit_ms(self)):
