@@ -2,15 +2,20 @@
 
 from itertools import pairwise
 
+import pytest
+
 from respkv.replica.core import blocking, deferred_calls
 from respkv.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
+from tests.harness.dev_cluster import respkv
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import (
     SimulatedCluster,
     SimulatedNode,
     SimulatedReplicatedCluster,
     SimulatedServer,
 )
+from tests.harness.wait import wait_until
 
 GROUP_READ = "XREADGROUP GROUP group me BLOCK 1000 STREAMS stream >"
 ENTRY = [b"1-1", [b"f", b"v"]]
@@ -179,3 +184,18 @@ def test_a_failover_blocks_the_calls_again_a_few_at_a_time(monkeypatch) -> None:
         ]
         assert [int(worker.reply()[1]) for worker in workers] == list(range(29))
         assert replica.raft.term == term + 1
+
+
+@pytest.mark.slow
+def test_waiting_workers_survive_growth_into_replicated_mode(tmp_path) -> None:
+    with (
+        ServerProcess(tmp_path / "data") as server,
+        InlineClient(server) as worker,
+        InlineClient(server) as client,
+    ):
+        worker.send_all("BLPOP jobs 600")
+        wait_until(lambda: b"blocked_clients:1" in client("INFO clients"))
+        assert respkv("cluster", "grow", "--port", str(server.port)).returncode == 0
+        assert b"total_blocking_keys:1" in client("INFO clients")
+        assert client.pipeline("RPUSH jobs a", "LLEN jobs") == [1, 0]
+        assert worker.reply() == [b"jobs", b"a"]
