@@ -72,11 +72,11 @@ def _idle_read(keyspace: Keyspace, name: bytes, argv: Argv) -> IdlePoll | None:
     kept_until_ms = keyspace.context.leader_ms + options.timeout_ms + EXPIRY_MARGIN_MS
     ids: list[bytes] = []
     for key, raw_id in zip(options.keys, options.ids, strict=True):
-        head = keyspace.database.cache.head(key)
-        if head is not None and 0 <= head.deadline_ms <= kept_until_ms:
+        deadline_ms = keyspace.database.deadline(key)
+        if deadline_ms is not None and deadline_ms <= kept_until_ms:
             return None
-        exists = head is not None or keyspace.is_feed(key)  # a miss would publish an event
-        stream = lookup_stream(keyspace, key) if exists else None
+        exists = keyspace.database.contains(key) or keyspace.is_feed(key)
+        stream = lookup_stream(keyspace, key) if exists else None  # a miss would publish an event
         after = _last_seen_id(stream, options, raw_id)
         if after < 0 or (stream is not None and stream.last_entry_id() > after):
             return None

@@ -90,7 +90,7 @@ def test_a_poll_that_fails_or_finds_data_is_answered_at_once() -> None:
         assert client("BLPOP jobs 1") == [b"jobs", b"a"]
 
 
-def test_waiters_keep_their_order_and_those_that_ended_pop_nothing() -> None:
+def test_calls_keep_their_order_and_those_that_ended_pop_nothing() -> None:
     with SimulatedServer() as server:
         node = server.leader()
         client, unblocked = InlineClient(node), InlineClient(node)
