@@ -9,8 +9,11 @@ _EXACT = "tests/watch/test_exact.py::"
 BUGS = [
     PlantedBug(
         "forwarded batch accepted twice",
-        "replica/protocol/forward.py",
-        [("message.number != last + 1", "message.number > last + 1")],
+        "replica/core/forwarding.py",
+        [
+            ("message.number != sender.number", "message.number > sender.number"),
+            ("sender.number += 1", "sender.number = message.number + 1"),
+        ],
     ),
     PlantedBug(
         "forwarded batch accepted in a later term",
@@ -129,7 +132,7 @@ BUGS = [
             (
                 """\
         if client.barriers and not self._batch_waiting_reads(client):
-            client.hold(partial(self.submit_write, client, command, argvs, raw))
+            hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
             return
 """,
                 "",
