@@ -51,11 +51,11 @@ MODULES = {
     "node/": ("node", "script_control"),
     "node/acl/": ("conditional",),
     "node/admission/": ("queue",),
-    "node/clients/": ("internal_client", "session", "wait"),
+    "node/clients/": ("internal_client", "memory", "session", "wait"),
     "node/commands/": ("connection",),
     "node/frontend/": (
         *("admission", "connection", "dispatch", "held_messages", "lookahead", "multi"),
-        *("once", "once_pipeline", "prefetch", "streamed_output"),
+        *("once", "once_pipeline", "pacing", "prefetch", "streamed_output"),
     ),
     "node/multiraft/": ("partitions",),
     "node/pubsub/": ("peer_streams",),

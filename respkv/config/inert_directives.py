@@ -22,7 +22,6 @@ _SHARED: Final = """
     lazyfree-lazy-user-flush yes-no = no
     list-compress-depth number 0 int32 = 0
     list-max-listpack-size number int32-min int32 = -2
-    maxmemory-clients size-or-percent = 0
     maxmemory-eviction-tenacity number 0 100 = 10
     min-replicas-max-lag number 0 int32 = 10
     min-replicas-to-write number 0 int32 = 0
@@ -129,7 +128,6 @@ _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "yes-no": parsers.yes_no,
     "no-leader": unsupported_directives.no_leader,
     "shutdown": parsers.shutdown_options,
-    "size-or-percent": parsers.size_or_percent,
     "scores": parsers.three_scores,
     "title": parsers.title_template,
     "frequency": parsers.frequency,

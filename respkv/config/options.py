@@ -168,6 +168,15 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "maxmemory-clients",
+        "0",
+        parsers.size_or_percent,
+        True,
+        "disconnect the largest clients when all of a node's clients use more memory; 0 means no "
+        "limit. If it is not set, their buffers get a quarter of the node's memory limit",
+        is_shared=True,
+    ),
+    Option(
         "notify-keyspace-events",
         "",
         parsers.event_classes,

@@ -182,6 +182,16 @@ class Database:
             probe.add_record(cache.table, key, needs_value)
         return None
 
+    def likely_bytes(self, key: bytes) -> int:
+        """Estimate the size of a key's value, without reading a record; 0 if it is missing."""
+        cache = self.cache
+        cached = cache.by_key.get(key)
+        if cached is not None:
+            value = cached.value
+            return value.memory_bytes() if isinstance(value, Container) else len(value)
+        address = 0 if cache.is_complete() else cache.table.likely_address(key)
+        return int(size_at(address)) if address else 0
+
     def probe_position(self, position: int, probe: Probe, needs_value: bool = False) -> int:
         """Like `probe_key`, for a position below `size()`; return the bytes to be read."""
         if position in self.cache.by_position:

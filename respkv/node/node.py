@@ -30,6 +30,7 @@ from respkv.node.backup.service import BackupService
 from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.library_warnings import LibraryWarnings
+from respkv.node.clients.memory import ClientMemory
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.script_calls import ScriptCalls
 from respkv.node.clients.session import Session
@@ -124,6 +125,7 @@ class Node:
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
         self.stats = NodeStats()
+        self.client_memory = ClientMemory(self.clients, self._count_eviction)
         self.loaded_keys = 0  # at startup
         self.cache_advice_bytes = 0  # a `cache-memory` to try; see `cache_watch.py`
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
@@ -488,6 +490,8 @@ class Node:
         self.output_limit: BufferLimit = limits["normal"]
         self.subscriber_limit: BufferLimit = limits["pubsub"]
         self.limits_output: bool = self.output_limit.hard > 0
+        self.input_limit_bytes: int = config["client-query-buffer-limit"]
+        self.bulk_bytes_max: int = config["proto-max-bulk-len"]
         failover_ms = config["cluster-hold-ms"] + 2 * config["cluster-election-timeout-ms"]
         self.runtime.late_ms = max(LATE_MS, failover_ms)
         self.slow_calls.config_changed()
@@ -501,6 +505,20 @@ class Node:
         for replica in self.replicas():
             self._configure(replica)
         self.process.on_config_changed()
+        self.update_client_budget()
+
+    def update_client_budget(self) -> None:
+        """Follow `maxmemory-clients`, and the limits that it may be a share of."""
+        config, name, memory = self.config, "maxmemory-clients", self.client_memory
+        is_set = config[name] != "0" or name in config.given or name in config.set_at_run_time
+        option = config[name] if is_set or name.encode() in self.settings.state.values else None
+        before = memory.limit_bytes
+        memory.configure(option, config["maxmemory"], self.memory_limit.share_bytes())
+        if memory.limit_bytes != before and self.clients:
+            self.call_soon(memory.enforce)
+
+    def _count_eviction(self) -> None:
+        self.stats.evicted_clients += 1
 
     def _configure(self, replica: Replica) -> None:
         """Apply the options that CONFIG SET may change to a replica."""

@@ -140,8 +140,7 @@ class LuaState:
         function = self._functions.get(source)
         if function is None:
             body = source[source.index(b"\n") :] if source.startswith(b"#!") else source
-            if len(source) > SOURCE_BYTES_MAX:
-                raise _not_compiled(b"user_script:1: chunk has too many lines")
+            check_source_size(source, is_library=False)
             if body.startswith((b"\x1b", b"#")):
                 raise _not_compiled(b"user_script:1: unexpected symbol near '%b'" % body[:1])
             function, problem = self._compile(body), b""
@@ -171,10 +170,7 @@ class LuaState:
             BaseException: loading was aborted, for example in a read that cannot be preempted.
         """
         source = code.source
-        if len(source) > SOURCE_BYTES_MAX:
-            raise CommandError(
-                b"ERR Error compiling function: user_function:1: chunk has too many lines"
-            )
+        check_source_size(source, is_library=True)
         self._reserve_cache(len(source))
         self._keyspace = keyspace
         self._is_inline_read = keyspace.context.effects is None
@@ -462,6 +458,15 @@ def _log(level: float, message: bytes) -> None:
 
 def _no_attribute(_: object, name: object, __: bool) -> str:
     raise AttributeError(name)
+
+
+def check_source_size(source: bytes, is_library: bool) -> None:
+    """Raise CommandError if a script or a library is too large to be compiled."""
+    if len(source) <= SOURCE_BYTES_MAX:
+        return
+    if not is_library:
+        raise _not_compiled(b"user_script:1: chunk has too many lines")
+    raise CommandError(b"ERR Error compiling function: user_function:1: chunk has too many lines")
 
 
 def _not_compiled(problem: bytes) -> CommandError:

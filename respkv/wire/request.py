@@ -49,6 +49,11 @@ class RequestParser:
         return len(self._rest)
 
     @property
+    def parsed_bytes(self) -> int:
+        """The part of `buffered_bytes` that belongs to complete arguments."""
+        return self._at
+
+    @property
     def in_long_argument(self) -> bool:
         """Whether a long argument is still incomplete; reading more of it is cheap."""
         return self._length > LARGE_BYTES and self._at + self._length > len(self._rest)

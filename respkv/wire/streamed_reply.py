@@ -8,6 +8,9 @@ from typing import Any, Final
 
 from respkv.steps import Prefetch, Steps, free_some
 from respkv.wire.reply import (
+    CRLF,
+    LARGE_BYTES,
+    SHORT_BULK_BYTES,
     ArrayInParts,
     MapReply,
     PairMap,
@@ -17,6 +20,7 @@ from respkv.wire.reply import (
     Reply,
     SetReply,
     SteppedReply,
+    bulk_header,
     encode,
     encode_items,
     encode_pairs,
@@ -53,7 +57,11 @@ class StreamedReply:
             self._held = reply.held
         elif isinstance(reply, Replies):
             self._header = b"*%d\r\n" % len(reply.items)
-            self._replies = [encode_or_begin(item, resp) for item in reply.items[::-1]]
+            for item in reply.items[::-1]:
+                if isinstance(item, bytes) and len(item) >= SHORT_BULK_BYTES:  # it needs no copy
+                    self._replies += [CRLF, item, bulk_header(len(item))]
+                else:
+                    self._replies.append(encode_or_begin(item, resp))
         else:
             self._prepare(reply)
 
@@ -261,7 +269,13 @@ Encoded = bytes | StreamedReply
 
 def joined(replies: list[Reply]) -> Reply:
     """Return the reply to a transaction, made of the replies to its commands."""
-    return Replies(replies) if any(is_long(reply) for reply in replies) else replies
+    size = 0
+    for reply in replies:
+        if isinstance(reply, bytes):
+            size += len(reply)
+        elif is_long(reply):
+            return Replies(replies)
+    return Replies(replies) if size >= LARGE_BYTES else replies
 
 
 def encode_or_begin(reply: Reply, resp: int) -> Encoded:

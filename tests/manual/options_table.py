@@ -21,6 +21,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "bind": "addresses",
     "busy-reply-threshold": "ms",
     "client-listener": "port, host:port; for each listener",
+    "maxmemory-clients": "bytes, or a percentage of `maxmemory`",
     "client-output-buffer-limit": "class, bytes, bytes, seconds; for each class",
     "cluster-announce-hostname": "name",
     "cluster-announce-ip": "address",

@@ -106,18 +106,18 @@ TEXTS: Final = {
             (
                 "6.2.0",
                 "Clients can be selected by `ID`. Each line has `laddr` and `redir`, as well as "
-                "`argv-mem` and `tot-mem`, which respkv reports as 0.",
+                "`argv-mem` and `tot-mem`.",
             ),
             (
                 "7.0.0",
-                "Each line has `resp`, as well as `multi-mem`, `rbs` and `rbp`, which respkv "
+                "Each line has `resp` and `multi-mem`, as well as `rbs` and `rbp`, which respkv "
                 "reports as 0.",
             ),
             ("7.0.3", "Each line has `ssub`, the number of shard channel subscriptions."),
         ),
     ),
     "CLIENT|NO-EVICT": Text(
-        "Only sets a flag in CLIENT LIST, because respkv never evicts clients",
+        "Exempt this connection from eviction by maxmemory-clients",
         since="7.0.0",
         syntax="enabled(ON | OFF)",
     ),

@@ -86,7 +86,7 @@ TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]
 TRACKINGINFO
     Return this connection's tracking flags, redirect target and prefixes.
 NO-EVICT (ON|OFF)
-    Only sets a flag in CLIENT LIST, because respkv never evicts clients.
+    Exempt this connection from eviction by maxmemory-clients.
 NO-TOUCH (ON|OFF)
     Keep this connection's reads from counting as accesses for eviction.
 SETINFO <option> <value>

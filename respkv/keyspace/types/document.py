@@ -38,6 +38,8 @@ _EXAMPLE: Final = (
 _DIGITS_MAX: Final = 4300  # of an integer that msgspec accepts
 _NESTING: Final = bytes.maketrans(b"[{]}", b"\1\1\xff\xff")
 _NOT_STRUCTURE: Final = bytes(range(256)).translate(None, b'[{]}"')
+_NUMBER_SHAPES: Final = bytes.maketrans(b"123456789.eE-", b"000000000....")
+_NUMBER_BYTES_MAX: Final = 64  # without a run of 20 digits
 _codec: Final[list[Any]] = []  # decode and encode
 
 
@@ -94,6 +96,33 @@ def canonical(text: bytes) -> bytes:
         if len(printed) <= BYTES_MAX:
             return printed
     raise CommandError(TOO_LARGE)
+
+
+def check_size(text: bytes) -> None:
+    """Raise CommandError if a text is too large. It builds a tree only in a case of doubt."""
+    if len(text) <= BYTES_MAX:
+        return
+    if len(text) > 2 * BYTES_MAX or _least_bytes(text) > BYTES_MAX:
+        raise CommandError(TOO_LARGE)
+    canonical(text)
+
+
+def _least_bytes(text: bytes) -> int:
+    """Return a lower bound of the canonical size, if no object repeats a name.
+
+    Only whitespace, escapes and numbers other than natural ones can shrink.
+    """
+    from msgspec.json import format as reformat
+
+    try:
+        size = len(reformat(text, indent=-1))
+    except (ValueError, RecursionError):
+        return 0
+    if b"\\" in text:
+        size -= 5 * text.count(b"\\u") + text.count(b"\\/")
+    shapes = text.translate(_NUMBER_SHAPES)
+    numbers = shapes.count(b"0.") + text.count(b"-0") if b"." in shapes else 0
+    return 0 if numbers and b"0" * 20 in shapes else size - _NUMBER_BYTES_MAX * numbers
 
 
 class Document(Container):

@@ -3,10 +3,13 @@
 The event loops' own TLS has three drawbacks. It closes a failed handshake without sending an alert.
 It cannot reply to a client that has half-closed the connection. And it writes only after the turn,
 which would make followers wait for the leader's disk.
+
+A memory BIO never shrinks, so data passes through it one record at a time.
 """
 
 import asyncio
 import contextlib
+import io
 import ssl
 from collections.abc import Callable
 from typing import Any, Final
@@ -42,6 +45,7 @@ class TlsTransport:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._ssl = context.wrap_bio(self._incoming, self._outgoing, server_side=is_server)
+        self._early_input = b""  # that the handshake has not taken yet
         self._is_open = False
         self._has_failed = False
         self._has_eof = False  # EOF was received
@@ -61,10 +65,11 @@ class TlsTransport:
         """Advance the handshake, or decrypt and deliver the data."""
         if self._has_sent_eof:
             return
-        self._incoming.write(data)
         if self._is_open:
-            self._read()
-        elif self._handshakes is None:
+            self._read(data)
+            return
+        self._early_input += data
+        if self._handshakes is None:
             self._do_handshake()
         else:
             self._handshakes.add(self._do_handshake)
@@ -106,11 +111,14 @@ class TlsTransport:
     def encrypt(self, data: bytes) -> bytes:
         """Return the TLS records for `data`, for callers that write to the socket directly."""
         try:
-            sent = self._ssl.write(data)  # at most a record
+            sent = self._ssl.write(data if len(data) <= READ_BYTES else data[:READ_BYTES])
             if sent < len(data):
-                rest = memoryview(data)[sent:]
+                records, rest = io.BytesIO(), memoryview(data)[sent:]
+                records.write(self._outgoing.read())
                 while rest:
-                    rest = rest[self._ssl.write(rest) :]
+                    rest = rest[self._ssl.write(rest[:READ_BYTES]) :]
+                    records.write(self._outgoing.read())
+                return records.getvalue()  # unlike a join, this makes no copy
         except ssl.SSLError:  # fatal TLS error: nothing more may be sent
             self.abort()
         return self._outgoing.read()
@@ -168,33 +176,42 @@ class TlsTransport:
     def _do_handshake(self) -> None:
         if self._is_open or self.socket_transport.is_closing():
             return  # the handshake finished or was aborted while this step was queued
-        try:
-            self._ssl.do_handshake()
-        except ssl.SSLWantReadError:
-            self._flush()
-            return
-        except OSError as error:
-            self._fail(error)
-            return
+        data, self._early_input = self._early_input, b""
+        while True:
+            data = data[self._incoming.write(data[:READ_BYTES]) :]
+            try:
+                self._ssl.do_handshake()
+                break
+            except ssl.SSLWantReadError:
+                self._flush()
+            except OSError as error:
+                self._fail(error)
+                return
+            if not data:
+                return
         self._cancel_deadline()
         self._flush()
         self._is_open = True
         self.protocol.connection_made(self)
-        self._read()
+        self._read(data)
 
-    def _read(self) -> None:
+    def _read(self, records: bytes) -> None:
         parts: list[bytes] = []
         is_eof = False
-        try:
-            while not is_eof and self._incoming.pending:
+        at = 0
+        while not is_eof and (at < len(records) or self._incoming.pending):
+            if at < len(records) and (not at or not self._incoming.pending):
+                at += self._incoming.write(records[at : at + READ_BYTES])
+            try:
                 part = self._ssl.read(READ_BYTES)
                 parts.append(part)
                 is_eof = not part
-        except ssl.SSLWantReadError:  # incomplete record
-            pass
-        except ssl.SSLError as error:
-            self._fail(error)
-            return
+            except ssl.SSLWantReadError:  # incomplete record
+                if at == len(records):
+                    break
+            except ssl.SSLError as error:
+                self._fail(error)
+                return
         self._flush()
         data = parts[0] if len(parts) == 1 else b"".join(parts)
         if data:

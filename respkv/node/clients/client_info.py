@@ -1,6 +1,7 @@
 """Formats a client's description for CLIENT LIST and ACL LOG."""
 
 from respkv.errors import CommandError
+from respkv.node.clients.memory import total_bytes
 from respkv.node.clients.session import Session
 from respkv.node.pubsub.broker import KINDS, Subscriptions
 
@@ -28,8 +29,9 @@ def describe(client: Session, now: float) -> str:
         f"id={client.id} addr={client.peer} laddr={client.local} fd={client.fd()} "
         f"name={client.name.decode()} age={max(0, int(now - client.created))} "
         f"idle={max(0, int(now - client.last_input))} flags={flags_of(client)} "
-        f"db={client.db} {_subscribed(client)} multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 "
-        f"multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem=0 events=r "
+        f"db={client.db} {_subscribed(client)} multi={queued} qbuf={client.input_bytes()} "
+        f"qbuf-free=0 argv-mem={client.request_bytes()} multi-mem={client.transaction_bytes()} "
+        f"rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem={total_bytes(client)} events=r "
         f"cmd={client.last_command or 'NULL'} user={client.user_name.decode(errors='replace')} "
         f"redir={redirect} resp={client.resp} "
         f"capa={client.capabilities} watch={len(client.watched_keys())} "

@@ -74,7 +74,7 @@ class Session(Client):
         self.library_version = b""
         self.created = now
         self.last_input = now
-        self.last_waited = now  # for a reply; only kept while `timeout` is set
+        self.last_waited = now  # for a reply, or read a long one; only for `timeout`
         self.last_command = ""
         self.is_unix = False
         self.is_tls = False
@@ -82,6 +82,7 @@ class Session(Client):
         self.peer = ""
         self.local = ""
         self.closing = False
+        self.is_aborted = False  # its buffers are about to be freed
         self.no_evict = False
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
         self.no_touch = False
@@ -155,6 +156,18 @@ class Session(Client):
     def input_bytes(self) -> int:
         """Return the size of the input that is not parsed yet."""
         raise NotImplementedError
+
+    def request_bytes(self) -> int:
+        """Estimate the parsed requests that wait, or that are being forwarded or logged."""
+        return 0
+
+    def transaction_bytes(self) -> int:
+        """Estimate the commands that are queued since MULTI."""
+        return 0
+
+    def buffer_bytes(self) -> int:
+        """Estimate all memory of the client beyond that of an idle connection."""
+        return 0
 
     def note_stall(self, stall_ms: int) -> None:
         """Count a stall of the process as a wait of all input so far, whether read or not."""
@@ -246,6 +259,12 @@ class Session(Client):
     def check_output(self) -> None:
         """Close the client if its output buffer exceeds client-output-buffer-limit."""
         raise NotImplementedError
+
+    def check_reader(self) -> None:
+        """Note whether a slow reader has advanced. Called once a second.
+
+        If it has not, its paced requests run until client-output-buffer-limit closes it.
+        """
 
     # --- closing -----------------------------------------------------------------------------
 

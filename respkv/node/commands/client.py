@@ -92,7 +92,7 @@ def client_reply(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|NO-EVICT", arity=3, flags=_ALWAYS | ADMIN, group="connection")
 def client_no_evict(session: Connection, argv: Argv) -> Reply:
-    """Set the flag that CLIENT LIST shows; respkv never evicts clients."""
+    """Exempt the connection from eviction by maxmemory-clients."""
     session.no_evict = _on_off(argv[2])
     return OK
 

@@ -17,6 +17,8 @@ from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.admission import awaits_admission
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
+from respkv.node.frontend.name_sizes import NameSizes
+from respkv.node.frontend.pacing import UNREAD_BYTES_MAX, Pacer, without_reads
 from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
@@ -51,6 +53,12 @@ ANSWERS: Final = "answers"
 BACKLOG: Final = "backlog"
 RECORDS: Final = "records"  # there is a backlog behind requests that wait for the device
 ADMISSION: Final = "admission"  # likewise, behind requests that wait in the admission queue
+PACING: Final = "pacing"  # the backlog behind paced requests nears client-query-buffer-limit
+PACED_BYTES_MIN: Final = 6 * COMMANDS_MAX  # shorter input cannot be a long pipeline of reads
+COUNTED_BYTES_MIN: Final = 16 << 10  # shorter input does not count as memory while it is in flight
+PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
+COMMAND_BYTES_MAX: Final = 1 << 30  # unless client-query-buffer-limit is higher
+LINGER_SECONDS: Final = 1  # for a killed client to read its last replies
 BURST_BYTES_MIN: Final = 512  # shorter input takes about as long to read as to run
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
@@ -75,6 +83,7 @@ class Connection(Dispatcher):
         # Output that waits for the end of all holds, for the leader to order its message, and for
         # the peers to acknowledge its report of subscriptions.
         self._withheld: list[tuple[int, int, bytes]] = []
+        self._withheld_bytes = 0
         self._holds = 0  # see `hold_output`
         self._ordered_message = 0  # the client's last message that the leader has ordered
         self._acknowledged_report = 0
@@ -89,6 +98,14 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._awaits_admission = False  # `_waiting` is in the admission queue
+        self._pacer = Pacer()
+        self._is_paced = False  # `_waiting` is held because of the size of its replies,
+        self._awaits_reader = False  # and until the write buffer has drained.
+        self._sent_bytes = 0  # passed to the transport
+        self._drained_bytes = 0  # that had left it at the last `check_reader`
+        self._has_stopped_reading = False  # and an output limit will close it
+        self._submitted_bytes = 0  # of large input, since the client was last found idle
+        self._name_sizes: NameSizes | None = None
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._is_lost = False  # the socket is closed; requests that had arrived may still run
         self._is_released = False  # the node has forgotten the client
@@ -164,6 +181,9 @@ class Connection(Dispatcher):
             self._pause_reading(RECORDS)
         elif self._awaits_admission and not self.closing:
             self._note_queued_input()
+        elif self._is_paced and self._is_backlog_high():
+            self._pause_reading(PACING)
+            self._end_reader_wait()
 
     def _note_queued_input(self) -> None:
         self.node.admission.note_input(self)
@@ -172,11 +192,16 @@ class Connection(Dispatcher):
 
     def _check_input(self) -> None:
         """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
-        size = self.input_bytes()
-        self.node.stats.samples.input_buffer.note(size)
-        if size > self.node.config["client-query-buffer-limit"]:
-            self.node.stats.input_limit_closes += 1
+        node, size = self.node, self.input_bytes()
+        node.stats.samples.input_buffer.note(size)
+        limit = node.input_limit_bytes
+        # As in Valkey, a transaction's queue counts, and a command's complete arguments do not.
+        counted = size - self._parser.parsed_bytes + self.multi.queued_bytes
+        if counted > limit or size > max(limit, COMMAND_BYTES_MAX):
+            node.stats.input_limit_closes += 1
             self.abort()
+        else:
+            node.client_memory.update(self)
 
     def _read(self, data: bytes) -> None:
         """Parse and dispatch, and schedule the sending of the replies that are ready."""
@@ -191,6 +216,12 @@ class Connection(Dispatcher):
         if self.waited_ms:
             self._end_delay()
             self._delayed_bytes -= len(data)
+        is_idle = node.router.is_idle(self)
+        if is_idle:
+            self._submitted_bytes = 0
+        may_pile_up = len(data) > PACED_BYTES_MIN or not is_idle or self._reads_slowly
+        parser.bulk_bytes_max = node.bulk_bytes_max
+        parsed_bytes = parser.buffered_bytes + len(data)
         runs = parser.feed(data)
         while runs:
             if self.multi.assumed is not None and self._waiting is None:
@@ -201,6 +232,8 @@ class Connection(Dispatcher):
                 self._prefetch(runs)
             if self._waiting is not None:
                 self._waiting.extend(runs)
+            elif may_pile_up and self._needs_pacing(runs):
+                self._dispatch_paced(runs)
             elif len(runs) > 1 or len(runs[0][0]) > 1 or self.has_held_message:
                 self._dispatch_all(runs)
             else:
@@ -213,9 +246,12 @@ class Connection(Dispatcher):
             if not parser.held or self.closing:
                 break
             runs = parser.feed(b"")
+        parsed_bytes -= parser.buffered_bytes
+        if parsed_bytes >= COUNTED_BYTES_MIN:
+            self._count_submitted(parsed_bytes)
         if parser.error is not None and not self.closing:
             self._handle_protocol_error()
-        elif parser.buffered_bytes:
+        elif parser.buffered_bytes or self.multi.queued_bytes >= COUNTED_BYTES_MIN:
             self._check_input()
         self._unanswered_bytes += len(data)
         if (
@@ -231,6 +267,13 @@ class Connection(Dispatcher):
             runtime.input_partly_answered(self)
         else:
             runtime.input_answered(self)
+
+    def _count_submitted(self, size: int) -> None:
+        self._submitted_bytes += size
+        memory = self.node.client_memory
+        memory.update(self)
+        if memory.is_tight:  # slow the client down, before it has to be evicted
+            self._unanswered_bytes = UNANSWERED_BYTES_MAX
 
     def _dispatch_all(self, runs: list[Run]) -> None:
         """Dispatch requests as one pipeline, until one of them suspends the connection."""
@@ -387,6 +430,9 @@ class Connection(Dispatcher):
         deferred_ms = self._end_wait() if self._deferred_ms else 0
         waiting, self._waiting = self._waiting, None
         self._state = RUNNING
+        self._is_paced = self._awaits_reader = False
+        if PACING in self._read_pause_reasons:
+            self._resume_reading(PACING)
         if waiting is None or self.closing:
             return
         if self.multi.assumed is not None and not self._gathers:
@@ -395,11 +441,14 @@ class Connection(Dispatcher):
                 self._waiting = waiting
                 return
         self.begin_input()
-        if waiting or self._gathers:
+        if waiting and not self._gathers and self._needs_pacing(waiting):
+            self._dispatch_paced(waiting)
+        elif waiting or self._gathers:
             self._dispatch_all(waiting)
         still_waiting = self.requests_waiting()
         if deferred_ms and waiting and still_waiting and still_waiting[0][0][0] is waiting[0][0][0]:
-            self._deferred_ms = deferred_ms  # the same request goes on waiting
+            # The same request goes on waiting.
+            self._deferred_ms = 0 if self._awaits_reader else deferred_ms
         if self._has_eof and (still_waiting is None or len(still_waiting) < len(waiting)):
             self.last_input = self.node.turn_time  # only a lack of progress times out
         if self.closing or still_waiting is not None:
@@ -416,8 +465,10 @@ class Connection(Dispatcher):
     def is_abandoned(self) -> bool:
         """Whether the client has sent EOF, and its requests are blocked or have waited too long.
 
-        False while a streamed reply is being sent: a half-closed client still receives that reply.
+        False while they wait for it to read: a half-closed client still receives its replies.
         """
+        if self._awaits_reader:
+            return False
         if not self._has_eof or self._waiting is None or self._streamed.current is not None:
             return False
         is_late = self.node.turn_time - self.last_input > HALF_CLOSED_SECONDS_MAX
@@ -461,6 +512,7 @@ class Connection(Dispatcher):
         self._is_lost = True
         self.replies.clear()
         self._withheld.clear()
+        self._withheld_bytes = 0
         self._streamed.discard()
         if self.closing or not (self._has_input() and self._has_requests_left()):
             self._release()
@@ -469,11 +521,15 @@ class Connection(Dispatcher):
             self._release()
         elif self._state == STREAMING:
             self.node.call_soon(self._resume_after_long)
+        else:
+            self._end_reader_wait()
 
     def _close_transport(self) -> None:
         if self._is_lost:
             self.node.call_soon(self._release)
         else:
+            if self.id not in self.node.clients and self.output_bytes():  # no limit applies now
+                self.node.call_later(LINGER_SECONDS, self.abort)
             self._transport.close()
 
     def _release(self) -> None:
@@ -499,12 +555,76 @@ class Connection(Dispatcher):
         self._reads_slowly = True
 
     def resume_writing(self) -> None:
-        """Continue a paused streamed reply, now that the write buffer has drained."""
+        """Continue a streamed reply or paced requests, now that the write buffer has drained."""
         if self._reads_slowly:
             self._reads_slowly = False
             if self._streamed.is_stalled:
                 self._streamed.is_stalled = False
                 self.node.long_replies.add(self)
+            self._has_stopped_reading = False
+            if self._awaits_reader:
+                self.node.call_soon(self._end_reader_wait)
+
+    # --- large replies; see `pacing.py` ------------------------------------------------------
+
+    def _needs_pacing(self, runs: list[Run]) -> bool:
+        return self.authenticated and (
+            self._reads_slowly or self._pacer.sample(self.node.router, self.db, runs)
+        )
+
+    def _dispatch_paced(self, runs: list[Run]) -> None:
+        """Dispatch the requests for whose replies there is room, and suspend the others."""
+        router = self.node.router
+        if router.is_idle(self) and not self.replies:
+            self._pacer.note_answered(self._sent_bytes)
+        if self._is_lost and self.transaction is None:
+            runs = without_reads(runs)  # its writes must not wait for them, and be overtaken
+        room = 0 if self.node.client_memory.avoids_evictions else UNREAD_BYTES_MAX
+        must_run = self._is_lost or self._has_stopped_reading or self._is_backlog_high()
+        is_full = self._reads_slowly and not must_run and self.output_bytes() > room
+        first, rest = self._pacer.divide(router, self.db, runs, is_full)
+        if first:
+            self.last_input = self.node.turn_time
+            self._dispatch_all(first)
+        if not rest or self.closing:
+            return
+        if self._waiting is None:
+            self._is_paced = True
+            if is_full and self._reads_slowly:
+                self._awaits_reader = True
+                self.wait()
+            else:
+                self.call_when_answered(self._send_part)
+            if self._is_backlog_high():
+                self._pause_reading(PACING)
+        waiting = self.requests_waiting()
+        if waiting is not None:
+            waiting.extend(rest)
+
+    def _send_part(self) -> None:
+        self.send_replies()
+        self._pacer.note_answered(self._sent_bytes)
+
+    def _is_backlog_high(self) -> bool:
+        """Return whether requests must run: the client may read only once it has sent them all."""
+        return self._backlog.size > self.node.input_limit_bytes // 4
+
+    def _end_reader_wait(self) -> None:
+        if self._awaits_reader:
+            self.resume()
+
+    def check_reader(self) -> None:
+        if not self._reads_slowly or self._is_lost:
+            return
+        drained = self._sent_bytes - int(self._transport.get_write_buffer_size())
+        if drained != self._drained_bytes:
+            self._drained_bytes, self.last_waited = drained, self.node.turn_time
+        elif self._awaits_reader:
+            limit = self.output_limit
+            if limit.hard or self.output_bytes() <= limit.soft:
+                self._has_stopped_reading = True
+                self.resume()
+        self.check_output()
 
     # --- delayed input; see "Late writes" in replica/DESIGN.md --------------------------------
 
@@ -650,6 +770,7 @@ class Connection(Dispatcher):
         if count and not self._holds:
             data = b"".join([output for _, _, output in withheld[:count]])
             del withheld[:count]
+            self._withheld_bytes -= len(data)
             self._send(data)
             if self.closing:
                 self._close_if_answered()
@@ -663,6 +784,9 @@ class Connection(Dispatcher):
     def _write(self, data: bytes) -> None:
         if self.awaited_message or self.awaited_report or self._holds:
             self._withheld.append((self.awaited_message, self.awaited_report, data))
+            self._withheld_bytes += len(data)
+            if self._withheld_bytes >= COUNTED_BYTES_MIN:
+                self.check_output()
         else:
             self._send(data)
 
@@ -671,6 +795,7 @@ class Connection(Dispatcher):
             return
         if self._writer is None or self.node.runtime.has_failed or not self._writer.send(data):
             return
+        self._sent_bytes += len(data)
         self.node.stats.output_bytes += len(data)
         self.node.stats.socket_writes += 1
         if self._reads_slowly or self.node.limits_output or self.subscriptions is not None:
@@ -730,20 +855,28 @@ class Connection(Dispatcher):
             self.resume()
 
     def check_output(self) -> None:
+        if self.is_aborted:
+            return
         limit = self.output_limit
         size = self.output_bytes()
         if size:
             self.node.stats.samples.output_buffer.note(size)
-        if limit.hard and size > limit.hard:
+        if 0 < limit.hard < size or (self._reads_slowly and self._must_log_in()):
             self.node.stats.output_limit_closes += 1
             self.abort()
         elif not limit.soft or size <= limit.soft:
             self._over_soft_since = 0.0
         elif not self._over_soft_since:
             self._over_soft_since = time.monotonic()
+            self._has_stopped_reading = False
         elif time.monotonic() - self._over_soft_since > limit.seconds:
             self.node.stats.output_limit_closes += 1
             self.abort()
+        if size:
+            self.node.client_memory.update(self)
+
+    def _must_log_in(self) -> bool:
+        return not (self.authenticated or self.login) and self.node.users.requires_password
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
         if self.node.cluster is not None:
@@ -815,7 +948,7 @@ class Connection(Dispatcher):
                 self.abort()
 
     def abort(self) -> None:
-        self.closing = True
+        self.closing = self.is_aborted = True
         self.node.end_blocking(self)
         if self._is_lost:
             self._close_transport()
@@ -833,9 +966,37 @@ class Connection(Dispatcher):
         return self._parser.buffered_bytes + self._backlog.size
 
     def output_bytes(self) -> int:
-        waiting = 0 if self._is_lost else int(self._transport.get_write_buffer_size())
         long = self._streamed.current
-        return waiting if long is None else waiting + long.bytes_left
+        return self._encoded_bytes() + (0 if long is None else long.bytes_left)
+
+    def _encoded_bytes(self) -> int:
+        if self._is_lost:
+            return 0
+        size = self._withheld_bytes + int(self._transport.get_write_buffer_size())
+        if self._streamed.is_stalled:  # messages pile up behind it
+            size += sum([len(each) for each in self.replies if isinstance(each, bytes)])
+        return size
+
+    def request_bytes(self) -> int:
+        size = 0
+        if self._waiting:
+            size = sum([len(raw) + PARSED_COMMAND_BYTES * len(run) for run, raw in self._waiting])
+        if self._submitted_bytes > size and not self.node.router.is_idle(self):
+            return self._submitted_bytes
+        return size
+
+    def transaction_bytes(self) -> int:
+        if self.transaction is None:
+            return 0
+        return self.multi.queued_bytes + PARSED_COMMAND_BYTES * len(self.transaction.commands)
+
+    def buffer_bytes(self) -> int:
+        size = self.input_bytes() + self.request_bytes() + self.transaction_bytes()
+        watched = self.multi.watches.positions
+        if watched or self.subscriptions is not None or self.tracking is not None:
+            self._name_sizes = self._name_sizes or NameSizes()
+            size += self._name_sizes.of(self, watched)
+        return size + self._encoded_bytes()
 
     # --- commands ----------------------------------------------------------------------------
 

@@ -43,6 +43,7 @@ from respkv.node.frontend.lookahead import (
     written_slots,
 )
 from respkv.node.frontend.multi import Multi, runs_alone
+from respkv.node.frontend.oversized import CHECKED_BYTES_MIN, size_refusal
 from respkv.node.frontend.subscription_order import CHANGES_SUBSCRIPTIONS, awaits_messages
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
@@ -145,6 +146,8 @@ class Dispatcher(Session):
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
+        if len(raw) > CHECKED_BYTES_MIN and self._refuses_oversized(argvs):
+            return
         command = TABLE.get(argvs[0][0])
         if command is not None and self.passes_checks(command, argvs):
             if not command.flags & NOT_ORDINARY:
@@ -172,6 +175,12 @@ class Dispatcher(Session):
             if self.is_waiting:
                 self.wait_with(argvs[position + 1 :])
                 break
+
+    def _refuses_oversized(self, argvs: list[Argv]) -> bool:
+        refusal = size_refusal(argvs[0]) if len(argvs) == 1 else b""  # a large call has its own run
+        if refusal:
+            self._dispatch_checked(argvs[0], refusal)
+        return bool(refusal)
 
     def record_large_requests(self, runs: list[Run]) -> None:
         """Pass the requests of large runs to the command log."""
@@ -301,7 +310,7 @@ class Dispatcher(Session):
 
     # --- the checked path --------------------------------------------------------------------
 
-    def _dispatch_checked(self, argv: Argv) -> None:
+    def _dispatch_checked(self, argv: Argv, refusal: bytes = b"") -> None:
         """Run one command on the checked path: lookup, AUTH, ACL, loading and CLIENT PAUSE."""
         node = self.node
         command = lookup(argv[0])
@@ -340,6 +349,8 @@ class Dispatcher(Session):
                 raise NeedsUpgrade
             if len(argv) > LONG_ITEMS and node.environment.refuses_huge:
                 raise HugeCommand
+            if refusal:
+                raise CommandError(refusal)
             if self.is_resp2_subscriber and command.name not in ALLOWED_TO_SUBSCRIBERS:
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":

@@ -68,6 +68,7 @@ class Multi:
 
     def __init__(self, node: Node) -> None:
         self.watches = WatchList()
+        self.queued_bytes = 0  # about the size of the queued commands' arguments
         self.is_broken = False  # a command was refused, so EXEC discards the transaction
         self.runs_alone = False  # a queued command satisfies `runs_alone`
         # False while the user's current permissions are known to allow every queued command.
@@ -98,6 +99,7 @@ class Multi:
         if session.transaction is not None:
             session.transaction.uncount(self._node.command_stats)
         session.transaction = None
+        self.queued_bytes = 0
         self._raws = []
         self.is_broken = self.runs_alone = False
         self.unwatch()
@@ -142,6 +144,7 @@ class Multi:
         transaction.is_speculative = transaction.is_speculative or command.is_speculative(argvs)
         self._reads = self._reads or flags & READONLY != 0
         self._raws.append(raw)
+        self.queued_bytes += len(raw)
         for argv in argvs:
             transaction.commands.append((command.handler, argv, False))
             router.answer(session, QUEUED)
@@ -168,6 +171,8 @@ class Multi:
             node.count_rejected(command)
             router.answer(session, error)
             return
+        for word in argv:
+            self.queued_bytes += len(word)
         if command.name == b"SELECT":
             transaction.commands.append((select_in_transaction, argv, False))
             self._raws.append(encode_command(argv))

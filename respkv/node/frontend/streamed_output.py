@@ -1,11 +1,15 @@
 """The streamed replies of one connection: which one is being sent, and its next slice."""
 
+from typing import Final
+
 from respkv.errors import DataDamaged
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import error_reply
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 from respkv.wire.streamed_reply import Encoded, StreamedReply
+
+SLICE_BYTES: Final = 2 << 20  # passing on large strings takes no time, so size ends a slice too
 
 
 class StreamedOutput:
@@ -56,6 +60,7 @@ class StreamedOutput:
         parts: list[bytes] = []
         part: bytes | None = b""
         self.probe = None
+        size = 0
         while part is not None and self.probe is None and node.long_replies.has_time():
             try:
                 part = reply.next_part()
@@ -69,6 +74,9 @@ class StreamedOutput:
                 part = b""
             if part:
                 parts.append(part)
+                size += len(part)
+                if size >= SLICE_BYTES:
+                    break
         return b"".join(parts), part is not None
 
     def finish(self, buffer: list[Encoded]) -> None:

@@ -5,24 +5,31 @@ from respkv.node.node import Node
 
 
 def close_due(node: Node) -> None:
-    """Check the timeouts and soft output limits of all clients. Called once a second."""
+    """Check the timeouts and the memory of all clients. Called once a second."""
     idle_seconds = node.config["timeout"]
     checks_output = node.output_limit.soft or node.subscriber_limit.soft
     for client in list(node.clients.values()):
+        client.check_reader()
         if idle_seconds and _waits(client):
             client.last_waited = node.turn_time
         elif 0 < idle_seconds < node.turn_time - max(client.last_input, client.last_waited):
-            client.close_now()
+            if client.output_bytes():  # a close would wait for the client to read them
+                client.abort()
+            else:
+                client.close_now()
             continue
         if checks_output and client.output_limit.soft:
             client.check_output()
         if client.is_abandoned:  # disconnected while its requests were suspended
             client.abort()
+    node.update_client_budget()
+    node.client_memory.tick()
 
 
 def _waits(client: Session) -> bool:
     """Return whether a client waits for the server, and not the server for it to read."""
-    if client.blocked is not None or client.subscriptions is not None:
+    if client.blocked is not None or client.subscriptions is not None or client.monitors:
         return True
     is_busy = client.requests_waiting() is not None or not client.is_answered
-    return is_busy and not client.output_bytes()
+    is_withheld = client.awaited_message != 0 or client.awaited_report != 0
+    return is_withheld or (is_busy and not client.output_bytes())

@@ -73,7 +73,7 @@ def stats_fields(node: Node) -> dict[str, object]:
         "feed_enabled": int(bool(feeds)),
         "feed_events": sum([stream.length for stream in feeds]),
         "feed_bytes": sum([stream.memory_bytes() for stream in feeds]),
-        "evicted_clients": 0,
+        "evicted_clients": node.stats.evicted_clients,
         "evicted_scripts": node.scripts.evicted,
         "total_eviction_exceeded_time": samples.over_limit_total_ms,
         "current_eviction_exceeded_time": samples.over_limit_ms,

@@ -24,6 +24,7 @@ class NodeStats:
         self.socket_writes = 0
         self.input_limit_closes = 0  # clients closed by client-query-buffer-limit
         self.output_limit_closes = 0
+        self.evicted_clients = 0  # by maxmemory-clients
         self.errors: dict[str, int] = {}
         self.error_replies = 0
         self.samples = Samples()

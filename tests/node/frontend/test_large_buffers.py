@@ -1,0 +1,155 @@
+"""The memory of a server process whose clients send or request more than they should."""
+
+import contextlib
+import os
+import socket
+import ssl
+from pathlib import Path
+
+import pytest
+import redis
+
+from tests.harness.certificates import Authority
+from tests.harness.client import Client
+from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import ServerProcess
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.node.tls import TlsServer
+
+pytestmark = pytest.mark.system
+
+PAGE = os.urandom(1_000_000)
+
+
+@contextlib.contextmanager
+def growing_at_most(server, megabytes):
+    folder = Path(f"/proc/{server.process.pid}")
+
+    def peak():
+        return int((folder / "status").read_text().partition("VmHWM:")[2].split()[0]) >> 10
+
+    (folder / "clear_refs").write_text("5")  # resets the peak
+    before = peak()
+    yield
+    print("GROWN", peak() - before)
+    assert peak() - before <= megabytes
+
+
+def info(server):
+    with redis.Redis(port=server.port) as client:
+        return client.info("everything")
+
+
+def wait_for_unread_output(server):
+    wait_until(lambda: info(server)["mem_clients_normal"] > 4 << 20)
+
+
+@contextlib.contextmanager
+def serving(mode, directory, *options):
+    if mode == "standalone":
+        with ServerProcess(directory, *options) as server:
+            yield server
+    elif mode == "follower":
+        with LocalReplicated(directory, *options) as group:
+            yield group.followers()[0]
+    else:
+        with LocalCluster(directory, *options) as cluster:
+            cluster.wait_settled()
+            yield cluster.leader_of(b"t")
+
+
+@pytest.mark.parametrize("mode", ["standalone", "follower", "cluster"])
+def test_an_unread_pipeline_of_values_on_disk_takes_little_memory(tmp_path, mode):
+    with serving(mode, tmp_path, "--cache-memory", "4mb") as server, Client(server.port) as client:
+        for number in range(20):
+            assert client.call("SET", f"{{t}}{number}", PAGE) == b"OK"
+        for count, command in (500, "GET {t}%d"), (100, "GETRANGE {t}%d 0 -1"):
+            with growing_at_most(server, 40):
+                client.send_all(*[command % (at % 20) for at in range(count)], "SET {t}done 1")
+                wait_for_unread_output(server)
+                assert all(client.reply() == PAGE for _ in range(count))
+                assert client.reply() == b"OK"
+
+
+def test_a_transaction_does_not_copy_the_values_that_it_returns(server):
+    with Client(server.port) as client:
+        client.call("SET", "page", PAGE)
+        with growing_at_most(server, 30):
+            replies = client.pipeline("MULTI", *["GET page"] * 80, "INCR n", "EXEC")
+        assert replies[-1] == [PAGE] * 80 + [1]
+
+
+@pytest.mark.parametrize("limit", ["1gb", "1mb"])
+def test_a_client_may_send_everything_before_it_reads(tmp_path, limit):
+    options = ("--client-query-buffer-limit", limit)
+    with ServerProcess(tmp_path, *options) as server, Client(server.port) as client:
+        client.call("SET", "page", PAGE)
+        client.send_all(*["GET page"] * 40, *[["SET", "k", PAGE[:100_000]]] * 200)
+        client.socket.shutdown(socket.SHUT_WR)
+        assert client.replies(241) == [PAGE] * 40 + [b"OK"] * 200 + ["closed"]
+
+
+def test_a_short_pipeline_runs_whole_and_a_long_one_ends_when_its_client_closes(server):
+    with Client(server.port) as short, Client(server.port) as long, Client(server.port) as other:
+        other.call("SET", "page", PAGE)
+        long.send_all(*["GET page"] * 500, "INCR n")
+        wait_for_unread_output(server)
+        short.send_all(*["GET page"] * 31, "INCR n")
+        wait_until(lambda: other.call("GET", "n") == b"1")
+        long.close()
+        wait_until(lambda: other.call("GET", "n") == b"2")
+        assert info(server)["connected_clients"] == 3
+
+
+@pytest.mark.parametrize(
+    "options", [("--client-output-buffer-limit", "normal 20mb 0 0"), ("--timeout", "1")]
+)
+def test_a_client_that_has_stopped_reading_is_closed(tmp_path, options):
+    with ServerProcess(tmp_path, *options) as server, Client(server.port) as client:
+        client.call("SET", "page", PAGE)
+        with growing_at_most(server, 40):
+            client.send_all(*["GET page"] * 500)
+            wait_until(lambda: info(server)["connected_clients"] == 1)
+
+
+def test_stuck_subscribers_share_one_budget(tmp_path):
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(ServerProcess(tmp_path, "--maxmemory-clients", "16mb"))
+        publisher, *subscribers = [stack.enter_context(Client(server.port)) for _ in range(21)]
+        for subscriber in subscribers:
+            subscriber.call("SUBSCRIBE", "events")
+        with growing_at_most(server, 40):
+            for _ in range(70):
+                publisher.pipeline(*[["PUBLISH", "events", PAGE[:10_000]]] * 20)
+        assert 15 <= info(server)["evicted_clients"] < 20
+
+
+def test_idle_tls_connections_keep_no_large_buffers(tmp_path):
+    authority = Authority(tmp_path)
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(
+            TlsServer(tmp_path / "data", authority=authority, own=authority.issue("server"))
+        )
+        context = ssl.create_default_context(cafile=authority.cert)
+        context.load_cert_chain(server.client.cert, server.client.key)
+        with growing_at_most(server, 30):
+            for _ in range(200):
+                plain = socket.create_connection(("127.0.0.1", server.tls_port))
+                plain.settimeout(WAIT_TIMEOUT_SECONDS)
+                client = Client(context.wrap_socket(plain, server_hostname="localhost"))
+                assert stack.enter_context(client).call("ECHO", PAGE) == PAGE
+
+
+def test_oversized_arguments_are_refused_before_they_are_logged(server):
+    numbers = b"[%b1]" % (b"1234567, " * 4_300_000)
+    with Client(server.port) as client:
+        client.call("SET", "ready", "1")
+        before = info(server)["commit_index"]
+        with growing_at_most(server, 170):
+            assert "32 MiB" in str(client.call("JSON.SET", "k", "$", numbers))
+        assert "32 KiB" in str(client.call("JSON.DEL", "k", b"a" * 5_000_000))
+        for words in ["FUNCTION", "LOAD"], ["SCRIPT", "LOAD"]:
+            assert "too many lines" in str(client.call(*words, b" " * 5_000_000))
+        assert info(server)["commit_index"] == before
+        assert client.call("JSON.SET", "k", "$", b"[1%b]" % (b" " * 34_000_000)) == b"OK"
