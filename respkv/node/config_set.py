@@ -225,7 +225,7 @@ def _set_here(node: Node, changes: list[_Change]) -> Reply:
     if own:
         _rebind(node, names, before)
     config.apply([(change.option, change.text) for change in changes if change.option.is_shared])
-    config.set_at_run_time.update([change.option.name for change in own])
+    config.set_at_run_time.update([change.option.name for change in changes])
     for warning in config.pop_warnings():
         logger.warning("CONFIG SET: %s", warning)
     if "appendfsync" in names:

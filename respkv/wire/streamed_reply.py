@@ -170,6 +170,11 @@ class StreamedReply:
         )
         return items * self._sent_bytes // (self._sent_items or 1) + behind
 
+    @property
+    def held_bytes(self) -> int:
+        """The part of `bytes_left` that is in memory."""
+        return self.bytes_left - self._unfetched * self._sent_bytes // (self._sent_items or 1)
+
     def next_part(self) -> bytes | None:
         """Return the next bytes after less than 1 ms of work, perhaps none; None at the end.
 

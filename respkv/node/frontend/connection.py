@@ -104,6 +104,7 @@ class Connection(Dispatcher):
         self._sent_bytes = 0  # passed to the transport
         self._drained_bytes = 0  # that had left it at the last `check_reader`
         self._has_stopped_reading = False  # and an output limit will close it
+        self._unread_streamed_bytes = 0  # of a streamed reply that it has stopped reading
         self._submitted_bytes = 0  # of large input, since the client was last found idle
         self._name_sizes: NameSizes | None = None
         self._has_eof = False  # EOF has arrived, and its handling is deferred
@@ -512,7 +513,7 @@ class Connection(Dispatcher):
         self._is_lost = True
         self.replies.clear()
         self._withheld.clear()
-        self._withheld_bytes = 0
+        self._withheld_bytes = self._unread_streamed_bytes = 0
         self._streamed.discard()
         if self.closing or not (self._has_input() and self._has_requests_left()):
             self._release()
@@ -561,7 +562,7 @@ class Connection(Dispatcher):
             if self._streamed.is_stalled:
                 self._streamed.is_stalled = False
                 self.node.long_replies.add(self)
-            self._has_stopped_reading = False
+            self._has_stopped_reading, self._unread_streamed_bytes = False, 0
             if self._awaits_reader:
                 self.node.call_soon(self._end_reader_wait)
 
@@ -619,6 +620,8 @@ class Connection(Dispatcher):
         drained = self._sent_bytes - int(self._transport.get_write_buffer_size())
         if drained != self._drained_bytes:
             self._drained_bytes, self.last_waited = drained, self.node.turn_time
+        elif self._streamed.current is not None:
+            self._unread_streamed_bytes = self._streamed.current.held_bytes
         elif self._awaits_reader:
             limit = self.output_limit
             if limit.hard or self.output_bytes() <= limit.soft:
@@ -996,7 +999,7 @@ class Connection(Dispatcher):
         if watched or self.subscriptions is not None or self.tracking is not None:
             self._name_sizes = self._name_sizes or NameSizes()
             size += self._name_sizes.of(self, watched)
-        return size + self._encoded_bytes()
+        return size + self._encoded_bytes() + self._unread_streamed_bytes
 
     # --- commands ----------------------------------------------------------------------------
 

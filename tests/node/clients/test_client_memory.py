@@ -44,7 +44,7 @@ def test_the_largest_client_is_evicted_unless_it_is_exempt(kind):
 
 
 @pytest.mark.parametrize("place", ["standalone", "follower"])
-def test_requests_count_while_they_are_in_flight_or_wait_for_admission(place):
+def test_requests_count_while_they_wait_for_admission(place):
     with placed(place, "--maxmemory-clients", "700kb") as at:
         first, second = named(at.node, "first"), named(at.node, "second")
         fall_behind(at.cluster, at.node, 0.2)
@@ -69,8 +69,12 @@ def test_a_memory_limit_gives_a_default_that_zero_turns_off():
 def test_the_input_limits_count_what_valkey_counts():
     with placed("standalone", "--client-query-buffer-limit", "1mb") as at:
         client, older = named(at.node, "client"), named(at.node, "older")
-        assert client.call("RPUSH", "list", *[LARGE] * 4) == 4
-        assert client.pipeline("MULTI", *[["SET", "k", LARGE]] * 4)[-1] == "closed"
+        client.send_bytes(b"*6\r\n$5\r\nRPUSH\r\n$4\r\nlist\r\n")
+        for _ in range(4):
+            client.send_bytes(b"$400000\r\n%b\r\n" % LARGE)
+            at.cluster.advance(0.01)
+        assert (client.reply(), client.call("MULTI")) == (4, b"OK")
+        assert [client.call("SET", "k", LARGE) for _ in range(3)] == [b"QUEUED"] * 2 + ["closed"]
         at.node.call("CONFIG", "SET", "proto-max-bulk-len", "1mb")
         older.send_bytes(b"*2\r\n$4\r\nECHO\r\n$2000000\r\n")
         assert "invalid bulk length" in str(older.reply())

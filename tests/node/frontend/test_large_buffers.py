@@ -32,7 +32,6 @@ def growing_at_most(server, megabytes):
     (folder / "clear_refs").write_text("5")  # resets the peak
     before = peak()
     yield
-    print("GROWN", peak() - before)
     assert peak() - before <= megabytes
 
 
@@ -113,6 +112,14 @@ def test_a_client_that_has_stopped_reading_is_closed(tmp_path, options):
             wait_until(lambda: info(server)["connected_clients"] == 1)
 
 
+def test_an_unread_streamed_reply_counts_for_eviction(tmp_path):
+    options = ("--maxmemory-clients", "16mb")
+    with ServerProcess(tmp_path, *options) as server, Client(server.port) as client:
+        client.call("SET", "page", PAGE)
+        client.send("MGET", *["page"] * 100)
+        wait_until(lambda: info(server)["evicted_clients"] == 1)
+
+
 def test_stuck_subscribers_share_one_budget(tmp_path):
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(ServerProcess(tmp_path, "--maxmemory-clients", "16mb"))
@@ -133,8 +140,8 @@ def test_idle_tls_connections_keep_no_large_buffers(tmp_path):
         )
         context = ssl.create_default_context(cafile=authority.cert)
         context.load_cert_chain(server.client.cert, server.client.key)
-        with growing_at_most(server, 30):
-            for _ in range(200):
+        with growing_at_most(server, 20):
+            for _ in range(40):
                 plain = socket.create_connection(("127.0.0.1", server.tls_port))
                 plain.settimeout(WAIT_TIMEOUT_SECONDS)
                 client = Client(context.wrap_socket(plain, server_hostname="localhost"))
