@@ -98,6 +98,7 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._awaits_admission = False  # `_waiting` is in the admission queue
+        self._was_authenticated = False  # before a RESET
         self._pacer = Pacer()
         self._is_paced = False  # `_waiting` is held because of the size of its replies,
         self._awaits_reader = False  # and until the write buffer has drained.
@@ -879,7 +880,10 @@ class Connection(Dispatcher):
             self.node.client_memory.update(self)
 
     def _must_log_in(self) -> bool:
-        return not (self.authenticated or self.login) and self.node.users.requires_password
+        return (
+            not (self.authenticated or self._was_authenticated)
+            and self.node.users.requires_password
+        )
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
         if self.node.cluster is not None:
@@ -1030,6 +1034,7 @@ class Connection(Dispatcher):
         self._parser.authenticated = True
 
     def _reset_authentication(self) -> None:
+        self._was_authenticated |= self.authenticated
         self.authenticated = self._parser.authenticated = not self.node.users.requires_password
 
     def reset(self) -> None:

@@ -120,6 +120,17 @@ def test_an_unread_streamed_reply_counts_for_eviction(tmp_path):
         wait_until(lambda: info(server)["evicted_clients"] == 1)
 
 
+def test_a_client_that_neither_logs_in_nor_reads_is_closed(tmp_path):
+    path = tmp_path / "s"
+    with ServerProcess(tmp_path / "data", "--unixsocket", str(path)), Client(path) as admin:
+        admin.call("CONFIG", "SET", "requirepass", "sesame")
+        admin.call("AUTH", "sesame")
+        with Client(path) as client:
+            with contextlib.suppress(ConnectionError):
+                client.send_bytes(b"HELLO\r\n" * 3_000)
+            wait_until(lambda: b"output_buffer_limit_disconnections:1" in admin.call("INFO"))
+
+
 def test_stuck_subscribers_share_one_budget(tmp_path):
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(ServerProcess(tmp_path, "--maxmemory-clients", "16mb"))
